@@ -32,7 +32,7 @@ describe.each(['snappy', 'lz4'] as const)('%s', (format) => {
     fc.assert(property, { numRuns })
   })
 
-  test('refuses damaged input by name, or stays within the limit', () => {
+  test('either reports damaged input as an error, or decodes it within the limit', () => {
     const changes = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 3 })
     const property = fc.property(
       repetitive,

@@ -153,7 +153,10 @@ export class Logins {
     return { result, serverFinal: proven && typeof result !== 'string' ? proven.serverFinal : '' }
   }
 
-  /** A name without a password gets a salt of its own that is the same at all nodes, so it looks like a user. */
+  /**
+   * Returns the salt of a user's password. For any other name, it derives a fake salt that is the same on all nodes, so
+   * that the challenge does not reveal which users exist.
+   */
   #scramSalt(name: string): string {
     const invented = signClaims(this.#secrets?.proven() ?? '', ['scram-salt', name])
     return this.#passwords.saltOf(name, invented.slice(0, 32))
@@ -193,7 +196,7 @@ export class Logins {
     return (isSigned ? index.get(credentials.nkey) : undefined) ?? 'wrong'
   }
 
-  /** Audits the result, and returns what it means. Unless `isEnforced` is true, a failed login is anonymous. */
+  /** Audits a login attempt, and returns its outcome. Unless `isEnforced` is true, a failed login is anonymous. */
   #conclude(
     result: PasswordResult | 'abandoned',
     origin: Origin,

@@ -87,7 +87,7 @@ export class Passwords {
     return () => this.#cancel(check, done)
   }
 
-  /** Applies the same throttle to an attempt that the caller has checked. `login` is undefined if it was wrong. */
+  /** Applies the password throttle to a SCRAM attempt. `login` is undefined if its proof was wrong. */
   throttle(source: string, name: string, login: Login | undefined): PasswordResult {
     const guesser = this.#guesserOf(source, name)
     const nowMs = this.#dependencies.monotonicMs()
@@ -96,7 +96,7 @@ export class Passwords {
     return login ?? 'wrong'
   }
 
-  /** The name is hashed, because it may be long, or be a password that was typed into the wrong field. */
+  /** Returns the throttle's key. It is a hash, because the name may be long, or be a password in the wrong field. */
   #guesserOf(source: string, name: string): string {
     return this.#sign('throttle', source, name)
   }
@@ -160,7 +160,7 @@ export class Passwords {
     }
   }
 
-  /** Both passwords of a user share their salt, so one hash serves for both. */
+  /** Returns a user's salt, or `withoutPassword`. Both passwords of a rotation share it, so one hash checks both. */
   saltOf(name: string, withoutPassword: string = noSalt): string {
     for (const { verifier } of this.#credentialsOf(name)) {
       if (verifier.kind === 'password') return verifier.salt

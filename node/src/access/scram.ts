@@ -41,7 +41,7 @@ export function scramChallenge(
   return { hash, user, salt, nonce, header, clientFirstBare, serverFirst }
 }
 
-/** Returns the credential that the client's final message proves, with the node's final message, if there is one. */
+/** Verifies the client's final message. Returns the matching credential and the node's reply, or undefined. */
 export function verifyScramProof(
   { hash, nonce, header, clientFirstBare, serverFirst }: ScramChallenge,
   clientFinal: string,
@@ -50,7 +50,7 @@ export function verifyScramProof(
   const proofAt = clientFinal.lastIndexOf(',p=')
   const [, binding, repeatedNonce = ''] = /^c=([^,]+),r=([^,]+),/.exec(clientFinal) ?? []
   if (proofAt < 0 || binding !== Buffer.from(header).toString('base64')) return undefined
-  // librdkafka before 2.6.1 puts its own part of the nonce in front once more.
+  // Compare only the end, because librdkafka before 2.6.1 prepends its own nonce a second time.
   if (!repeatedNonce.endsWith(nonce)) return undefined
   const proof = Buffer.from(clientFinal.slice(proofAt + ',p='.length), 'base64')
   const signed = `${clientFirstBare},${serverFirst},${clientFinal.slice(0, proofAt)}`
@@ -60,7 +60,7 @@ export function verifyScramProof(
     const clientKey = proof.map((byte, index) => byte ^ (signature[index] ?? 0))
     return equalSecrets(createHash(hash).update(clientKey).digest('hex'), storedKey)
   }
-  // A name without a password costs the time of a wrong password.
+  // Do the same work for an unknown user, so that the response time does not reveal which users exist.
   if (!credentials.some(({ verifier }) => verifier.kind === 'password')) proves('')
   for (const { id, verifier } of credentials) {
     if (verifier.kind !== 'password' || !proves(verifier[hash].storedKey)) continue

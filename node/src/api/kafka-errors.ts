@@ -48,8 +48,6 @@ export const kafkaErrors = {
   POLICY_VIOLATION: 44,
   OUT_OF_ORDER_SEQUENCE_NUMBER: 45,
   INVALID_PRODUCER_EPOCH: 47,
-  INVALID_TXN_STATE: 48,
-  TRANSACTIONAL_ID_AUTHORIZATION_FAILED: 53,
   KAFKA_STORAGE_ERROR: 56,
   SASL_AUTHENTICATION_FAILED: 58,
   UNKNOWN_PRODUCER_ID: 59,
@@ -77,7 +75,7 @@ export class KafkaArgumentError extends QuorateError {
   }
 }
 
-/** Returns the error for a name by which Kafka clients can know neither a topic nor a dead-letter queue. */
+/** Returns an error unless the name is a valid topic name, or has the form `__dlq.<group>` of a dead-letter queue. */
 export function invalidKafkaName(name: string): QuorateError | undefined {
   const isQueue = name.startsWith('__') && isLetterTopic(`$${name.slice(2)}`)
   if (isQueue || validTopicName(name)) return undefined

@@ -12,7 +12,7 @@ const large = { bytes: 100_000 }
 const tight = { requestBytesMax: 250_000, frameBytesMax: 250_000 }
 
 describe('requests of one connection', () => {
-  test('run 64 Produce requests together, and are answered in order', () => {
+  test('are answered in order while up to 64 Produce requests run concurrently', () => {
     const rig = new DoorRig()
     const link = rig.connect().send(...range(70).map((id) => produceFrame(id)))
     for (const position of range(63)) rig.answer(63 - position)
@@ -23,7 +23,7 @@ describe('requests of one connection', () => {
     expect(rig.started.map(({ records }) => records?.pieces[0]?.[0])).toEqual(range(70))
   })
 
-  test('run fewer Produce requests together if these are large', () => {
+  test('wait while 8 MiB of Produce requests are in progress', () => {
     const rig = new DoorRig()
     rig.connect().send(...range(12).map((id) => produceFrame(id, { bytes: 2 ** 20 })))
     expect(rig.started.length).toBe(8)
@@ -31,7 +31,7 @@ describe('requests of one connection', () => {
     expect(rig.started.length).toBe(9)
   })
 
-  test('take their time from one share for each address until the client has logged in', () => {
+  test('use the time share of their address until the client has logged in', () => {
     const rig = new DoorRig('locked')
     const peers = ['10.0.0.1:1', '10.0.0.1:2', '10.0.0.1:3', '10.0.0.2:1']
     const links = peers.map((peer) => rig.connect(peer))
@@ -61,7 +61,7 @@ describe('requests of one connection', () => {
     }
   })
 
-  test('wait for the next turn, in order, when the time for clients is used up', () => {
+  test('wait for the next turn, in order, when the time share is used up', () => {
     const rig = new DoorRig()
     const { shares } = rig.door.context.logins
     const spent = vi
@@ -163,7 +163,7 @@ describe('a refusal', () => {
 
 // Invariant 12.
 describe('memory', () => {
-  test('goes to large frames in order, and is taken from one that does not arrive within 30 s', () => {
+  test('is reserved for large frames in order, and freed if a frame does not arrive within 30 s', () => {
     const rig = new DoorRig('open', tight)
     const stalled = rig.connect().send(lengthOf(140_000))
     const next = rig.connect().send(lengthOf(200_000))
@@ -190,7 +190,7 @@ describe('memory', () => {
     expect(rig.door.context.budget.usedBytes).toBe(0)
   })
 
-  test('is not reserved behind a waiting Fetch, which is told when its client leaves', () => {
+  test('is not reserved for the frame after a waiting Fetch, and the Fetch notices a disconnect', () => {
     const rig = new DoorRig('open', tight)
     const link = rig.connect().send(fetchFrame(0), lengthOf(200_000))
     expect(rig.door.context.budget.usedBytes).toBeLessThan(100)
@@ -198,7 +198,7 @@ describe('memory', () => {
     expect(rig.started[0]!.caller.closed).toBe(true)
   })
 
-  test('holds one large response for a client that does not read, which may go on minutes later', () => {
+  test('is limited to one large response for a client that stops reading, which can resume minutes later', () => {
     const rig = new DoorRig()
     const link = rig.connect().send(...range(2000).map(fetchFrame))
     link.stuck = true
@@ -245,7 +245,7 @@ describe('the door', () => {
     ])
   })
 
-  test('closes the connections beyond its limit, and all while the node cannot serve', () => {
+  test('closes the connections beyond its limit, and all connections while the node cannot serve', () => {
     const rig = new DoorRig('open', { connectionsMax: 2 })
     expect(range(3).map(() => rig.connect().isClosed)).toEqual([false, false, true])
     rig.unavailable = 'out of date'

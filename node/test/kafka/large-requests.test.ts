@@ -136,7 +136,19 @@ test('CreateTopics does not validate more topics than a cluster can have', () =>
 })
 
 // Invariant 12.
-test('a long request about topics ends when its client has left', () => {
+test('a request about many groups stops when its client disconnects', () => {
+  const client = as()
+  const has = vi.spyOn(Guard.prototype, 'has')
+  const groups = Array.from({ length: 2000 }, (_, at) => `g${at}`)
+  client.ask('DescribeGroups', { groups })
+  client.hangUp()
+  rig.cluster.pass(3000)
+  expect(has.mock.calls.length).toBeGreaterThan(0)
+  expect(has.mock.calls.length).toBeLessThan(groups.length)
+})
+
+// Invariant 12.
+test('a request about many topics stops when its client disconnects', () => {
   const client = as('admin')
   const change = vi.spyOn(Audit.prototype, 'change')
   const wanted = names.slice(0, 64).map((name) => ({ name, ...shape }))

@@ -122,7 +122,7 @@ describe.each(['PLAIN', scram, 'SCRAM-SHA-512'])('%s', (mechanism) => {
     expect(logIn(rig.connect(), mechanism, asAda)).toBe('ok')
   })
 
-  test('logs neither an unknown name nor a password, and takes a token only with PLAIN', () => {
+  test('logs neither an unknown name nor a password, and accepts a token only with PLAIN', () => {
     const rig = new DoorRig('locked')
     expect(logIn(rig.connect(), mechanism, ['mistyped', 'guess'])).toBe(58)
     expect(logIn(rig.connect(), mechanism, ['script', secrets.token])).toBe(
@@ -231,7 +231,7 @@ describe('a locked node', () => {
     expect(rig.door.context.budget.usedBytes).toBe(0)
   })
 
-  test('displaces the strangers of the busiest address, and limits users separately', () => {
+  test('closes the oldest pending login of the busiest address, and limits logged-in connections separately', () => {
     const rig = new DoorRig('locked', { loginsWaitingMax: 3, connectionsMax: 1 })
     const user = rig.connect('10.0.0.9:1')
     const crowd = [1, 2, 3].map(() => rig.connect())
@@ -276,7 +276,7 @@ describe('a cluster that is not locked', () => {
 })
 
 test.each(['strict', 'locked'] as const)(
-  'a %s node with a certificate takes TLS, and only a strict one requires it',
+  'a %s node with a certificate accepts TLS, and only a strict one requires it',
   (mode) => {
     const rig = new DoorRig(mode)
     rig.access.hasCertificate = true

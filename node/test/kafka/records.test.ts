@@ -41,7 +41,7 @@ const valuesOf = (results: readonly { values: string[] }[]) =>
   results.map(({ values }) => values.join(''))
 
 describe('Produce', () => {
-  test('every acks stores the records, and an acknowledged one survives a power cut', () => {
+  test('every valid value of acks stores the records, and an acknowledged one survives a power cut', () => {
     const { kafka, native } = start()
     const unanswered = kafka.askProduce('t', plain('a'), 0, 0)
     expect(kafka.produce('t', plain('bc'))).toMatchObject({ errorCode: 0, baseOffset: 1 })
@@ -186,7 +186,7 @@ describe('batches without idempotence', () => {
   })
 })
 
-test('a leader that is cut off gives no answer that a client would take as final', () => {
+test('a leader that is cut off answers only with retriable errors', () => {
   const { kafka, leader } = start(3)
   const connect = () => new KafkaTestClient(cluster, leader)
   const [waiter, reader, producer] = [connect(), connect(), connect()]

@@ -29,7 +29,7 @@ function* readFrame(cursor: Lz77Cursor): DecoderSteps {
   const flags = cursor.byte()
   if (flags >> 6 !== 1) throw new RangeError(`the frame has the unknown version ${flags >> 6}`)
   if (flags & flag.dictionary) throw new RangeError('the frame needs a dictionary')
-  // This is at most 4 MiB, which also limits the time that one match can take.
+  // A block has at most 4 MiB, which also limits the time that one match can take.
   const blockBytesMax = 256 << (2 * ((cursor.byte() >> 4) & 7))
   cursor.skip(flags & flag.contentSize ? 9 : 1)
   cursor.windowStart = cursor.written

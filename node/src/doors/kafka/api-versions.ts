@@ -37,11 +37,6 @@ export const unservedApis: Readonly<Record<number, string>> = {
   88: 'StreamsGroupHeartbeat',
 }
 
-/** Returns true for the APIs that need no login, and that the door answers without an adapter. */
-export function precedesLogin(api: ApiName): boolean {
-  return api === 'ApiVersions' || api === 'SaslHandshake' || api === 'SaslAuthenticate'
-}
-
 export const servedVersions: KafkaResponse<'ApiVersions'> = {
   errorCode: kafkaErrors.NONE,
   apiKeys: apiNames.map(rangeOf),

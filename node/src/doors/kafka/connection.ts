@@ -40,7 +40,7 @@ export class KafkaConnection implements LinkHandlers {
   readonly #displace = (): void => this.drop({ reason: 'login-crowded' })
   #state: State = 'silent'
   #upgrade: TlsUpgrade | undefined
-  /** The time at which the latest request ended, or else the time of acceptance. */
+  /** The time at which the latest request ended. Until then, it is the time at which the link was accepted. */
   #activeMs: number
   #closeByMs = Infinity
   /** This connection's part of the context's `unsentBytes`. */
@@ -119,7 +119,7 @@ export class KafkaConnection implements LinkHandlers {
     })
   }
 
-  /** Closes the connection at once if the node no longer admits it. A waiting Fetch then delivers nothing more. */
+  /** Closes the connection at once if its login is no longer valid, or the node cannot serve Kafka clients. */
   review(): void {
     const { guard, logins, whyUnavailable } = this.#context
     const { authentication } = this.#requests.login
@@ -170,17 +170,18 @@ export class KafkaConnection implements LinkHandlers {
 
   #missedDeadline(nowMs: number): CloseCause['reason'] | undefined {
     const { limits, unsentBytes } = this.#context
-    const isEntering = this.#lacksLogin || this.#state === 'upgrading'
-    if (isEntering && nowMs - this.#acceptedMs >= limits.connectDeadlineMs) return 'connect-timeout'
+    const isConnecting = this.#lacksLogin || this.#state === 'upgrading'
+    if (isConnecting && nowMs - this.#acceptedMs >= limits.connectDeadlineMs)
+      return 'connect-timeout'
     if (this.#pipeline.isFrameLate(nowMs)) return 'frame-timeout'
     const quietMs = nowMs - this.#activeMs
-    // Some consumers do not read while they process records, so that is tolerated until the memory is needed.
-    const isInTheWay = this.#unsentBytes > 0 && unsentBytes >= limits.responseBytesMax
-    if (isInTheWay && quietMs >= limits.writeDeadlineMs) return 'slow-consumer'
+    // Some consumers stop reading while they process records. They are closed only if response memory runs out.
+    const holdsScarceMemory = this.#unsentBytes > 0 && unsentBytes >= limits.responseBytesMax
+    if (holdsScarceMemory && quietMs >= limits.writeDeadlineMs) return 'slow-consumer'
     return this.#pipeline.isIdle && quietMs >= limits.idleMs ? 'idle' : undefined
   }
 
-  /** Starts TLS if the first byte asks for it. No frame of an allowed length begins with that byte. */
+  /** Starts TLS if the first byte is that of a TLS handshake. No frame of an allowed length begins with that byte. */
   #chooseTransport(firstByte: number | undefined): void {
     const { certificate, guard } = this.#context
     if (firstByte === tlsHandshakeByte && this.#link.startTls && certificate() !== undefined) {
@@ -190,14 +191,17 @@ export class KafkaConnection implements LinkHandlers {
           this.#upgrade?.cancel()
           if (this.#state === 'upgrading') this.#state = 'open'
         },
-        failed: (reason) => this.drop({ reason, text: 'the TLS handshake was not served' }),
+        failed: (reason) => this.drop({ reason, text: 'the node refused the TLS handshake' }),
       })
     } else if (guard.current.isStrict)
       this.drop({ reason: 'tls-required', text: "set the client's security.protocol to SASL_SSL" })
     else this.#state = 'open'
   }
 
-  /** Takes the next step after a change. A reply arrives inside other work, so requests start in a later turn. */
+  /**
+   * Schedules the next requests, or continues closing if there are none. Requests start in a later turn of the event
+   * loop, because this method may be called from inside an actor.
+   */
   #proceed(): void {
     if (this.#pipeline.hasInput) {
       if (!this.#isStarting) this.#context.host.nextTurn(() => this.#takeTurn())
@@ -209,9 +213,10 @@ export class KafkaConnection implements LinkHandlers {
     }
   }
 
+  /** Starts requests as soon as the client's share of the event loop's time allows. */
   #takeTurn(): void {
     this.#isStarting = true
-    // Each connection without a login would have a share of its own, so one address could outweigh all users.
+    // Before the login, all connections of an address use one time share, so opening more of them gains no time.
     const payer: Payer = this.#lacksLogin
       ? { login: undefined, door: 'kafka', peer: sourceOf(this.#link.peer) }
       : this.#caller
@@ -281,7 +286,7 @@ export class KafkaConnection implements LinkHandlers {
     this.#pipeline.abandon()
     this.#countUnsent()
     this.#gone()
-    // The listeners of a caller must run outside any actor, and this may be running inside one.
+    // `close` calls listeners that must not run inside an actor, and an actor may have called this method.
     this.#context.host.nextTurn(() => this.#caller.close())
   }
 
@@ -297,7 +302,7 @@ export class KafkaConnection implements LinkHandlers {
     }
   }
 
-  /** An exception is a bug, after which the connection's state is unreliable. */
+  /** Closes the connection after an unexpected exception, which leaves its state unreliable. */
   #fail(error: unknown): void {
     this.#destroy()
     this.#context.log.error('door.connection-failed', { from: this.#link.peer, error })

@@ -8,7 +8,7 @@ import type { Dispatch } from '../../api/request.ts'
 import type { TaskHost } from '../../api/task.ts'
 import type { Certificate } from '../../mesh/network.ts'
 import type { EventLog } from '../../observe/log.ts'
-import type { adapters } from './apis/table.ts'
+import type { KafkaAdapters } from './apis/context.ts'
 import type { FrameBudget } from './budget.ts'
 import type { KafkaRequestCounts } from './door-metrics.ts'
 import type { KafkaDoorLimits } from './limits.ts'
@@ -18,7 +18,7 @@ export interface KafkaDoorServices {
   readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'nextTurn'>
   /** The clock and timers that the code serving a Kafka request uses for its waits and deadlines. */
   readonly taskHost: TaskHost
-  readonly adapters: typeof adapters
+  readonly adapters: KafkaAdapters
   readonly dispatch: Dispatch
   readonly guard: Guard
   readonly logins: Logins
@@ -33,11 +33,11 @@ export interface KafkaDoorContext extends KafkaDoorServices {
   readonly limits: KafkaDoorLimits
   readonly budget: FrameBudget
   readonly requestCounts: KafkaRequestCounts
-  /** The connections that are limited because they have not logged in. Each is represented by a way to close it. */
+  /** The connections that have yet to log in to a locked node. Each item is a function that closes its connection. */
   readonly strangers: FairQueue<() => void>
   /** The size of all connections' responses that the operating system has not accepted yet. */
   unsentBytes: number
-  /** Returns true if there are more connections than the limit allows, apart from the strangers. */
+  /** Returns true if there are more than `connectionsMax` connections, not counting those in `strangers`. */
   isOverfull(): boolean
   logClosed(cause: CloseCause, client: { readonly from: string; readonly clientId: string }): void
 }

@@ -14,7 +14,7 @@ export function kafkaErrorName(code: number): string {
 export class KafkaRequestCounts {
   readonly #byApi = new Map<string, Map<number, number>>()
 
-  /** `api` becomes a label, so it must come from a fixed list. */
+  /** Counts one request. `api` becomes a metric label, so it must come from a fixed list. */
   add(api: string, errorCode: number): void {
     const byError = this.#byApi.get(api) ?? new Map<number, number>()
     this.#byApi.set(api, byError.set(errorCode, (byError.get(errorCode) ?? 0) + 1))
@@ -30,7 +30,7 @@ export class KafkaRequestCounts {
   }
 }
 
-/** `door` is undefined if the node has no Kafka port. */
+/** Registers the Kafka metrics. `door` is undefined if the node has no Kafka port. */
 export function registerKafkaMetrics(
   metrics: Metrics,
   door: { readonly connections: number; readonly requestCounts: KafkaRequestCounts } | undefined,

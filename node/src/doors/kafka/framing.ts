@@ -18,7 +18,7 @@ export class KafkaInput {
     return this.#unreadBytes === 0
   }
 
-  /** True if the link should be paused. Until then it keeps reading, so that it notices when the client hangs up. */
+  /** True if the link should be paused. Pausing is put off, because a paused link does not notice a disconnect. */
   get isFull(): boolean {
     return this.#unreadBytes > unreadBytesMax || this.#unread.length > unreadChunksMax
   }
@@ -34,7 +34,9 @@ export class KafkaInput {
     return bytes && joinChunks(bytes).reduce((length, byte) => length * 256 + byte, 0)
   }
 
-  /** Returns the next bytes. If more input is needed, it returns undefined, and the next call must ask for as many. */
+  /**
+   * Returns the next bytes, or undefined if they have not all arrived. The next call must then pass the same length.
+   */
   take(byteLength: number): Chunks | undefined {
     while (this.#gathered.byteLength < byteLength) {
       const chunk = this.#unread[0]

@@ -27,7 +27,7 @@ export interface KafkaDoorOptions {
 
 const sweepMs = 1000
 const dismissStepMs = 10
-/** A client chooses its id, and a text may quote its request, so the log keeps only this many characters of each. */
+/** The number of characters that are logged of a client id or of a close text. The client can make both very long. */
 const loggedLengthMax = 300
 
 export class KafkaDoor {
@@ -35,7 +35,9 @@ export class KafkaDoor {
   readonly context: KafkaDoorContext
   readonly #options: KafkaDoorOptions
   readonly #connections = new Set<KafkaConnection>()
-  /** Each reason is rationed on its own, so that one misconfigured client does not hide the problems of others. */
+  /**
+   * A rate-limited log for each close reason, so that one misconfigured client does not hide the problems of others.
+   */
   readonly #logs = new Map<CloseCause['reason'], ReturnType<typeof rationedLog>>()
   #listener: Listener | undefined
   #accepted = 0

@@ -17,7 +17,7 @@ export interface PipelineOwner {
   /** True while the client may send only small frames, because it is logging in. */
   isLoggingIn(): boolean
   isProduce(frame: Chunks): boolean
-  /** Calls `done` at most once, possibly before it returns. For a Produce request it always does. */
+  /** Serves a request, and may call `done` before it returns. After a disconnect, only Produce is sure to call it. */
   serve(frame: Chunks, done: (reply: FrameReply) => void): void
   send(frame: Chunks): void
   /** Closes the connection after the replies that are still due. It must call `stopReading`. */
@@ -59,7 +59,7 @@ export class KafkaPipeline {
     return this.#running.length === 0
   }
 
-  /** True if `startNext` has something to do once the limits allow it, even if no more bytes arrive. */
+  /** True if bytes or a whole frame have arrived that `startNext` has not handled yet. */
   get hasInput(): boolean {
     return !this.input.isEmpty || this.#incoming?.frame !== undefined
   }
@@ -96,14 +96,20 @@ export class KafkaPipeline {
     this.input.clear()
   }
 
-  /** Gives up the replies too. A Produce request keeps its reservation until it ends, because its batches live on. */
+  /**
+   * Discards the input and all pending replies. A Produce request keeps its reservation until it ends, because its
+   * batches stay in memory until then.
+   */
   abandon(): void {
     this.stopReading()
     for (const { isProduce, reservation } of this.#running.splice(0))
       if (!isProduce) this.#context.budget.release(reservation)
   }
 
-  /** No frame is read behind a request such as JoinGroup, because it would hold its reservation for the whole wait. */
+  /**
+   * Returns true if the next frame may be read. That is not allowed while a request other than Produce runs, because a
+   * JoinGroup can wait for minutes, and the next frame would hold its reservation for all that time.
+   */
   #mayRead(): boolean {
     const { limits, budget } = this.#context
     const [oldest] = this.#running
@@ -151,7 +157,7 @@ export class KafkaPipeline {
     for (let due = this.#running[0]?.reply; due !== undefined; due = this.#running[0]?.reply) {
       this.#running.shift()
       if (due.frame !== undefined) this.#owner.send(due.frame)
-      // The client would take a later response for that of the failed request.
+      // Send no further responses, because the client would match the next one to the failed request.
       if (due.close !== undefined) this.abandon()
     }
     this.#owner.changed()

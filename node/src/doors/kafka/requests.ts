@@ -1,13 +1,12 @@
 // Turns each frame of one Kafka connection into its reply: it checks the API, the version and the login, decodes the
-// request, runs its adapter and encodes the response. connection.ts decides when a frame is served.
+// request, runs its adapter and encodes the response. pipeline.ts decides when a frame is served.
 
 import { type Chunks, chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
 import type { ConnectedCaller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { Task } from '../../api/task.ts'
-import { precedesLogin, servedVersions, unservedApis, versionRefusal } from './api-versions.ts'
-import type { KafkaAdapter } from './apis/context.ts'
-import type { AdaptedApi } from './apis/table.ts'
+import { servedVersions, unservedApis, versionRefusal } from './api-versions.ts'
+import type { AdaptedApi } from './apis/context.ts'
 import type { CloseCause, KafkaDoorContext } from './door-context.ts'
 import { kafkaErrorName } from './door-metrics.ts'
 import { SaslLogin } from './sasl.ts'
@@ -52,7 +51,7 @@ export class KafkaRequests {
     return readRequestStart(frame).apiKey === messages.Produce.key
   }
 
-  /** The adapter starts before this task first waits, so pipelined Produce requests start in order. */
+  /** Serves one frame. The adapter starts synchronously, so pipelined Produce requests start in order. */
   *serve(frame: Chunks): Task<FrameReply> {
     if (this.login.expectsBareToken) return yield* this.#bareToken(frame)
     if (frame.byteLength < requestStartBytes)
@@ -71,8 +70,9 @@ export class KafkaRequests {
       const text = `${api} version ${start.version} is not supported, only versions ${min} to ${max}`
       return this.#unsupported(api, text)
     }
-    if (!this.login.isAdmitted && !precedesLogin(api)) {
-      const close = yield* this.login.skip(api)
+    // Only the APIs without an adapter, which are ApiVersions and those of SASL, are served before the login.
+    if (!this.login.isAdmitted && api in this.#context.adapters) {
+      const close = yield* this.login.admitAnonymously(api)
       if (close !== undefined) return { close }
     }
     try {
@@ -124,7 +124,7 @@ export class KafkaRequests {
     const outcome = yield* this.login.receive(token)
     if (!('reason' in outcome))
       return yield* this.#reply('SaslAuthenticate', start, { errorCode: 0, authBytes: outcome })
-    // Clients take an error as final, so a login that was not checked gets no response.
+    // Clients do not retry after a SASL error. If the node could not check the login, it therefore only disconnects.
     if (outcome.reason === 'login-unjudged') return { close: outcome }
     const isWrong = outcome.reason === 'login-refused'
     const refusal = {
@@ -159,8 +159,7 @@ export class KafkaRequests {
     request: KafkaRequest<Api>,
   ): Task<KafkaResponse<Api>> {
     const { adapters, dispatch } = this.#context
-    const adapter: KafkaAdapter<Api> = adapters[api]
-    return adapter(
+    return adapters[api](
       { caller: this.#caller, dispatch, version, clientId: this.clientId, dismiss: this.#dismiss },
       request,
     )
@@ -186,7 +185,7 @@ export class KafkaRequests {
 /** Returns the first error code in a response or in its lists, or 0 if there is none. */
 function firstError(struct: object): number {
   if ('errorCode' in struct && struct.errorCode) return Number(struct.errorCode)
-  // Options have no errors, and a response can list hundreds of thousands.
+  // Skip lists of topic options. They contain no error codes, and can have hundreds of thousands of items.
   if ('configs' in struct) return 0
   for (const field of Object.values(struct)) {
     if (!Array.isArray(field)) continue

@@ -27,7 +27,7 @@ export class SaslLogin {
   authentication: Authentication | undefined
   readonly #logins: Logins
   readonly #caller: ConnectedCaller
-  /** Exists from the handshake until the login has succeeded. */
+  /** The state of the SASL exchange, from the handshake until the login has succeeded. */
   #negotiation: Negotiation | undefined
 
   constructor(logins: Logins, caller: ConnectedCaller) {
@@ -43,7 +43,7 @@ export class SaslLogin {
     return this.#negotiation?.hasBareTokens === true
   }
 
-  /** A connection logs in only once, and before its other requests, so its user never changes. */
+  /** Answers SaslHandshake. It is refused once the client has been admitted, so a connection's user never changes. */
   handshake(name: string, version: number): KafkaResponse<'SaslHandshake'> {
     if (this.isAdmitted || this.#negotiation !== undefined)
       return { errorCode: kafkaErrors.ILLEGAL_SASL_STATE, mechanisms }
@@ -62,13 +62,13 @@ export class SaslLogin {
     const text = Buffer.from(token).toString()
     if (negotiation.mechanism !== 'PLAIN') return this.#scram(negotiation, text)
     const result = yield* this.#check(plainCredentials(text))
-    return this.#follow(result, 'the user name or password is wrong') ?? new Uint8Array()
+    return this.#admit(result, 'the user name or password is wrong') ?? new Uint8Array()
   }
 
   /** Admits a client that sends `api` without having logged in, unless the node is locked. */
-  *skip(api: string): Task<CloseCause | undefined> {
+  *admitAnonymously(api: string): Task<CloseCause | undefined> {
     const refusal = `the client sent ${api} without a login; set its security.protocol to SASL_SSL or SASL_PLAINTEXT`
-    return this.#follow(yield* this.#check(undefined), refusal)
+    return this.#admit(yield* this.#check(undefined), refusal)
   }
 
   #scram(negotiation: Negotiation, text: string): TokenOutcome {
@@ -76,7 +76,7 @@ export class SaslLogin {
     if (challenge !== undefined) {
       const { result, serverFinal } = this.#logins.finishScram(challenge, text, this.#caller)
       const refusal = 'the user name or password is wrong; a token needs the mechanism PLAIN'
-      return this.#follow(result, refusal) ?? Buffer.from(serverFinal)
+      return this.#admit(result, refusal) ?? Buffer.from(serverFinal)
     }
     const hash = mechanism === 'SCRAM-SHA-256' ? 'sha256' : 'sha512'
     negotiation.challenge = this.#logins.beginScram(hash, text, this.#caller)
@@ -91,7 +91,8 @@ export class SaslLogin {
     })
   }
 
-  #follow(result: LoginResult, refusal: string): CloseCause | undefined {
+  /** Admits the client if the result allows that, and otherwise returns why the connection must be closed. */
+  #admit(result: LoginResult, refusal: string): CloseCause | undefined {
     if (result === 'refused') return { reason: 'login-refused', text: refusal }
     if (result === 'unchecked') return { reason: 'login-unjudged' }
     this.#negotiation = undefined

@@ -333,7 +333,7 @@ export class ClientConversation {
   /**
    * Publishes the node's reply to a request of this client. On an open node, any subscriber in the cluster may receive
    * it. On a locked node it goes only to this connection, because it may contain records that others must not read.
-   * So does a reply above `max_payload`, which would make other clients close their connections.
+   * A reply above `max_payload` also goes only to this connection, because other clients would disconnect on it.
    */
   #reply(message: CoreMessage): void {
     const { router } = this.#context

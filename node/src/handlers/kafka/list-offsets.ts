@@ -59,7 +59,7 @@ function* handleListOffsets(
   return results
 }
 
-/** For a timestamp, this returns the offset at which the walk starts. */
+/** Resolves a query to an offset. For a timestamp, that is only the offset at which `walk` starts to search. */
 function* positionOf(
   local: LocalPartition | number,
   at: KafkaOffsetQuery['at'],
@@ -79,7 +79,10 @@ function* positionOf(
   return 'error' in answer ? failed(kafkaErrorOf({ code: answer.error })) : found(answer.offset)
 }
 
-/** Returns the first record from `from` on that is stamped `timeMs` or later, or -1 if there is none. */
+/**
+ * Returns the first record at or after the offset `from` whose timestamp is at least `timeMs`, or -1 if there is none.
+ * At the search limit or at an undecodable batch, it returns the offset that it has reached.
+ */
 function* walk(
   { shares }: PartitionsContext,
   { caller }: Request,

@@ -51,7 +51,9 @@ export function locate(
   })
 }
 
-/** The right is checked first, so that the error does not reveal whether a topic exists. */
+/**
+ * Returns the topic or an error code. It authorizes first, so that the error does not reveal whether a topic exists.
+ */
 function allowedTopic(
   context: PartitionsContext,
   request: AnyRequest,

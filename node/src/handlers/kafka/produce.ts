@@ -1,5 +1,5 @@
-// `kafka-produce` appends the record batches of a Kafka producer. The partition treats them like those of quorate's own
-// client, and this file turns its answers into those that Kafka's clients can act on safely.
+// `kafka-produce` validates and appends the record batches of a Kafka producer. It translates each partition's answer
+// into an error code after which a Kafka client can safely retry or give up.
 
 import { type BatchHeader, type Chunks, QuorateError, type WriteResult } from '@quorate/protocol'
 import { type KafkaWrite, type KafkaWritten, validateKafkaBatch } from '@quorate/protocol/private'
@@ -55,7 +55,7 @@ function* writeOne(
   local: LocalPartition | number,
   write: KafkaWrite,
 ): Task<KafkaWritten> {
-  const header = checked(write.batch)
+  const header = validated(write.batch)
   if (header instanceof QuorateError)
     return typeof local === 'number' ? failed(local) : refused(header)
   const own =
@@ -72,7 +72,7 @@ function* writeOne(
     : { ...result, logStartOffset: start.offset }
 }
 
-function checked(batch: Chunks): BatchHeader | QuorateError {
+function validated(batch: Chunks): BatchHeader | QuorateError {
   try {
     return validateKafkaBatch(batch)
   } catch (error) {

@@ -6,12 +6,12 @@ import type { ReplyOf, RequestOf } from '@quorate/protocol/private'
 import type { Caller } from '../../../api/caller.ts'
 import { invalidKafkaName } from '../../../api/kafka-errors.ts'
 import type { CallResult, Dispatch } from '../../../api/request.ts'
-import { type Task, waitFor } from '../../../api/task.ts'
+import { all, sleep, type Task, waitFor } from '../../../api/task.ts'
 import type { ApiName, KafkaRequest, KafkaResponse } from '../wire/messages.ts'
 
 /** What an adapter knows about a request besides its body. */
 export interface KafkaExchange {
-  /** All requests of a connection have the same object here. */
+  /** The client's connection. It is the same object for all requests of that connection. */
   readonly caller: Caller
   readonly dispatch: Dispatch
   readonly version: number
@@ -20,11 +20,34 @@ export interface KafkaExchange {
   dismiss(reason: string): void
 }
 
-/** Serves one API. An adapter reports failures in its response. If it throws, the connection is closed. */
-export type KafkaAdapter<Api extends ApiName> = (
-  exchange: KafkaExchange,
-  request: KafkaRequest<Api>,
-) => Task<KafkaResponse<Api>>
+export type AdaptedApi = Exclude<ApiName, 'ApiVersions' | 'SaslHandshake' | 'SaslAuthenticate'>
+
+/** The adapter of each API. An adapter reports failures in its response. If it throws, the connection is closed. */
+export type KafkaAdapters = {
+  readonly [Api in AdaptedApi]: (
+    exchange: KafkaExchange,
+    request: KafkaRequest<Api>,
+  ) => Task<KafkaResponse<Api>>
+}
+
+const itemsAtOnce = 16
+
+/**
+ * Serves the topics or groups of a request a few at a time, so that a large request does not block other clients. It
+ * stops early if the client disconnects, because the request then no longer counts against the memory budget.
+ */
+export function* serveEach<Item, Result>(
+  { caller }: KafkaExchange,
+  [...items]: Iterable<Item>,
+  serve: (item: Item) => Task<Result>,
+): Task<Result[]> {
+  const results: Result[] = []
+  for (let at = 0; at < items.length && !caller.closed; at += itemsAtOnce) {
+    if (at > 0) yield* sleep(0)
+    results.push(...(yield* all(items.slice(at, at + itemsAtOnce).map(serve))))
+  }
+  return results
+}
 
 /** Runs an operation for the client, within the deadline of the task, and returns its reply or its error. */
 export function attempt<Each extends Verb>(
@@ -40,7 +63,8 @@ export function attempt<Each extends Verb>(
     const respond = (value: ReplyOf<Each>): void => resume({ value })
     const fail = (error: QuorateError): void => resume({ error })
     try {
-      // No right is checked for an invalid name, so any user could otherwise fill the audit log with failed changes.
+      // Refuse an invalid name here. The dispatcher would audit it as a failed change without checking a right, so any
+      // user could fill the audit log.
       const refusal = topic === undefined ? undefined : invalidKafkaName(topic)
       if (refusal !== undefined) throw refusal
       dispatch({

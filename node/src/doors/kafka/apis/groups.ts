@@ -4,13 +4,11 @@
 import type { QuorateError } from '@quorate/protocol'
 import type { KafkaPartitions } from '@quorate/protocol/private'
 import { type KafkaTranslations, kafkaErrors } from '../../../api/kafka-errors.ts'
-import { all, sleep, type Task } from '../../../api/task.ts'
 import { refusedJoin, refusedSync } from '../../../partition/kafka/classic-group.ts'
-import type { ApiName, KafkaRequest } from '../wire/messages.ts'
-import { attempt, type KafkaAdapter, type KafkaExchange } from './context.ts'
+import type { KafkaRequest } from '../wire/messages.ts'
+import { attempt, type KafkaAdapters, type KafkaExchange, serveEach } from './context.ts'
 
 const { NONE, COORDINATOR_NOT_AVAILABLE } = kafkaErrors
-const groupsAtOnce = 64
 const keyTypes = { group: 0, transaction: 1 }
 const noBroker = { nodeId: -1, host: '', port: -1 }
 const unknownGroup = { groupState: 'Dead', protocolType: '', protocolData: '', members: [] }
@@ -25,27 +23,14 @@ const translations: KafkaTranslations = {
   QUORATE_OVERLOADED: 'COORDINATOR_LOAD_IN_PROGRESS',
 }
 
-/** Any other failure becomes NOT_COORDINATOR, after which every client finds the coordinator and asks again. */
+/** Translates an error. Unlisted ones become NOT_COORDINATOR, which makes clients look up the coordinator and retry. */
 function groupErrorOf({ code }: QuorateError): number {
   return kafkaErrors[translations[code] ?? 'NOT_COORDINATOR']
 }
 
-/** Kafka never answers SyncGroup or Heartbeat with COORDINATOR_LOAD_IN_PROGRESS, so clients do not expect it there. */
+/** Translates an error of SyncGroup or Heartbeat, for which clients do not expect COORDINATOR_LOAD_IN_PROGRESS. */
 function memberErrorOf(error: QuorateError): number {
   return error.code === 'QUORATE_OVERLOADED' ? COORDINATOR_NOT_AVAILABLE : groupErrorOf(error)
-}
-
-function* forEachGroup<Result>(
-  names: Iterable<string>,
-  serve: (group: string) => Task<Result>,
-): Task<Result[]> {
-  const left = [...new Set(names)]
-  const results: Result[] = []
-  while (left.length > 0) {
-    results.push(...(yield* all(left.splice(0, groupsAtOnce).map(serve))))
-    if (left.length > 0) yield* sleep(0)
-  }
-  return results
 }
 
 function withEach<Fields>(topics: KafkaPartitions, fields: Fields): KafkaPartitions<Fields> {
@@ -56,7 +41,7 @@ function withEach<Fields>(topics: KafkaPartitions, fields: Fields): KafkaPartiti
 }
 
 function* findCoordinator(exchange: KafkaExchange, keyType: number) {
-  // This is the one error for which both Java and librdkafka stop retrying and show the message.
+  // Only CLUSTER_AUTHORIZATION_FAILED makes both the Java client and librdkafka stop retrying and show the message.
   if (keyType === keyTypes.transaction) {
     const errorMessage =
       'Kafka transactions are not served by quorate; use a producer without transactional.id'
@@ -118,21 +103,21 @@ function* fetchOffsets(exchange: KafkaExchange, group: string, wanted: Wanted) {
   }
 }
 
-/** Returns a test for the values of a filter of ListGroups. An empty filter allows everything. */
+/** Turns a filter of ListGroups into a predicate. An empty filter allows everything. */
 function filterOf(values: readonly string[]): (value: string) => boolean {
   const allowed = new Set(values.map((value) => value.toLowerCase()))
   return (value) => allowed.size === 0 || allowed.has(value.toLowerCase())
 }
 
 type GroupApi = Extract<
-  ApiName,
+  keyof KafkaAdapters,
   | `${string}Group${'' | 's'}`
   | `Offset${'Commit' | 'Fetch' | 'Delete'}`
   | 'FindCoordinator'
   | 'Heartbeat'
 >
 
-export const groupAdapters: { readonly [Api in GroupApi]: KafkaAdapter<Api> } = {
+export const groupAdapters: Pick<KafkaAdapters, GroupApi> = {
   *FindCoordinator(exchange, { keyType, coordinatorKeys }) {
     const found = yield* findCoordinator(exchange, keyType)
     return { ...found, coordinators: coordinatorKeys.map((key) => ({ ...found, key })) }
@@ -179,7 +164,7 @@ export const groupAdapters: { readonly [Api in GroupApi]: KafkaAdapter<Api> } = 
 
   *OffsetFetch(exchange, request) {
     const wanted = wantedByGroup(exchange.version >= 8 ? request.groups : [request])
-    const groups = yield* forEachGroup(wanted.keys(), (group) =>
+    const groups = yield* serveEach(exchange, wanted.keys(), (group) =>
       fetchOffsets(exchange, group, wanted.get(group)),
     )
     return { ...groups[0], groups }
@@ -195,11 +180,19 @@ export const groupAdapters: { readonly [Api in GroupApi]: KafkaAdapter<Api> } = 
   },
 
   *DescribeGroups(exchange, { groups }) {
-    return { groups: yield* forEachGroup(groups, (group) => describeGroup(exchange, group)) }
+    return {
+      groups: yield* serveEach(exchange, new Set(groups), (group) =>
+        describeGroup(exchange, group),
+      ),
+    }
   },
 
   *DeleteGroups(exchange, { groupNames }) {
-    return { results: yield* forEachGroup(groupNames, (group) => deleteGroup(exchange, group)) }
+    return {
+      results: yield* serveEach(exchange, new Set(groupNames), (group) =>
+        deleteGroup(exchange, group),
+      ),
+    }
   },
 
   *ListGroups(exchange, { statesFilter, typesFilter }) {

@@ -5,20 +5,21 @@ import { kafkaErrorOf, kafkaErrors } from '../../../api/kafka-errors.ts'
 import { unwrap } from '../../../api/task.ts'
 import { noUuid } from '../wire/fields.ts'
 import type { KafkaResponse } from '../wire/messages.ts'
-import { attempt, type KafkaAdapter } from './context.ts'
+import { attempt, type KafkaAdapters } from './context.ts'
 
-export const metadata: KafkaAdapter<'Metadata'> = function* (exchange, request) {
+export const metadata: KafkaAdapters['Metadata'] = function* (exchange, request) {
   const { topics: given, allowAutoTopicCreation: create } = request
   const wantsAll = given === null || (given.length === 0 && exchange.version === 0)
   const body = { topics: wantsAll ? ('all' as const) : referencesOf(given), create }
-  // The response has no error of its own. A failure closes the connection, so that the client asks another broker.
+  // Metadata has no top-level error code. A failure therefore closes the connection, and the client asks another
+  // broker.
   const { brokers, topics, isInMinority, ...cluster } = unwrap(
     yield* attempt(exchange, 'kafka-metadata', { body }),
   )
-  // Clients prefer a broker to which they are connected, so they would keep asking a node that is cut off.
+  // A node that is cut off disconnects the client, which would otherwise keep asking it instead of another broker.
   if (isInMinority && topics.length > 0 && !topics.some(hasLeader))
     exchange.dismiss(
-      'this node reaches no majority of the nodes, and knows no leader for the client',
+      'this node cannot reach a majority of the nodes, and knows no leader of the requested topics',
     )
   return {
     ...cluster,

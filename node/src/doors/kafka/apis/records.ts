@@ -6,11 +6,11 @@ import type { KafkaWritten } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../../api/kafka-errors.ts'
 import type { CallResult } from '../../../api/request.ts'
 import type { KafkaRequest } from '../wire/messages.ts'
-import { attempt, type KafkaAdapter } from './context.ts'
+import { attempt, type KafkaAdapters } from './context.ts'
 
 /**
  * Returns a function that gives the result of the next partition. If the whole operation has failed, every partition
- * gets that error. A node that serves nobody at the moment sends its clients to look for the leader.
+ * gets that error. A missing quorum is reported as NOT_LEADER_OR_FOLLOWER, so that the client refreshes its metadata.
  */
 function inOrder<Result extends { readonly errorCode: number }>(
   outcome: CallResult<readonly Result[]>,
@@ -20,26 +20,6 @@ function inOrder<Result extends { readonly errorCode: number }>(
   if ('value' in outcome) return () => outcome.value[index++]!
   const errorCode = kafkaErrorOf(outcome.error, { QUORATE_NO_QUORUM: 'NOT_LEADER_OR_FOLLOWER' })
   return () => ({ ...failure, errorCode }) as Result
-}
-
-/** Every accepted value of `acks` stores the records on a quorum. The connection sends no response for `acks=0`. */
-export const produce: KafkaAdapter<'Produce'> = function* (exchange, request) {
-  const body = request.topicData.flatMap((topic) =>
-    topic.partitionData.map(({ index, records }) => ({
-      topic,
-      partition: index,
-      batch: records ?? emptyChunks,
-    })),
-  )
-  const refusal = produceRefusal(request)
-  const next = refusal
-    ? () => refusal
-    : inOrder(yield* attempt(exchange, 'kafka-produce', { body }), { baseOffset: -1 })
-  const responses = request.topicData.map(({ name, partitionData }) => ({
-    name,
-    partitionResponses: partitionData.map(({ index }) => ({ index, ...next() })),
-  }))
-  return { responses }
 }
 
 function produceRefusal({
@@ -52,92 +32,116 @@ function produceRefusal({
   return { errorCode: kafkaErrors.UNSUPPORTED_VERSION, errorMessage, baseOffset: -1 }
 }
 
-/** A producer always gets a new id, even if it asks for a new epoch of its old one. */
-export const initProducerId: KafkaAdapter<'InitProducerId'> = function* (exchange, request) {
-  if (request.transactionalId)
-    return { errorCode: kafkaErrors.UNSUPPORTED_VERSION, producerEpoch: -1 }
-  const outcome = yield* attempt(exchange, 'producer', { body: undefined })
-  if ('value' in outcome) {
-    const { producerId, epoch } = outcome.value
-    return { errorCode: kafkaErrors.NONE, producerId, producerEpoch: epoch }
-  }
-  const isDenied = outcome.error.code === 'QUORATE_PERMISSION'
-  const error = isDenied ? 'CLUSTER_AUTHORIZATION_FAILED' : 'COORDINATOR_LOAD_IN_PROGRESS'
-  return { errorCode: kafkaErrors[error], producerEpoch: -1 }
-}
-
-/**
- * Fetch sessions are declined, so every request names all its partitions. Both isolation levels read the same, because
- * the records of a transaction get their offsets only when it commits.
- */
-export const fetchRecords: KafkaAdapter<'Fetch'> = function* (exchange, request) {
-  if (request.sessionId !== 0 && request.sessionEpoch > 0)
-    return { errorCode: kafkaErrors.FETCH_SESSION_ID_NOT_FOUND, responses: [] }
-  const partitions = request.topics.flatMap((asked) => {
-    const topic = exchange.version >= 13 ? { uuid: asked.topicId } : { name: asked.topic }
-    return asked.partitions.map(({ partition, fetchOffset, partitionMaxBytes }) => ({
-      topic,
-      partition,
-      offset: fetchOffset,
-      maxBytes: partitionMaxBytes,
+export const recordAdapters = {
+  /** Every accepted value of `acks` stores the records on a quorum. The connection sends no response for `acks=0`. */
+  *Produce(exchange, request) {
+    const body = request.topicData.flatMap((topic) =>
+      topic.partitionData.map(({ index, records }) => ({
+        topic,
+        partition: index,
+        batch: records ?? emptyChunks,
+      })),
+    )
+    const refusal = produceRefusal(request)
+    const next = refusal
+      ? () => refusal
+      : inOrder(yield* attempt(exchange, 'kafka-produce', { body }), { baseOffset: -1 })
+    const responses = request.topicData.map(({ name, partitionData }) => ({
+      name,
+      partitionResponses: partitionData.map(({ index }) => ({ index, ...next() })),
     }))
-  })
-  const waitMs = request.minBytes > 0 ? request.maxWaitMs : 0
-  const body = { partitions, maxBytes: request.maxBytes, waitMs }
-  const outcome = yield* attempt(exchange, 'kafka-fetch', { body })
-  const next = inOrder(outcome, { highWatermark: -1, logStartOffset: -1, records: emptyChunks })
-  const abortedTransactions = request.isolationLevel === 0 ? null : []
-  const responses = request.topics.map(({ topic, topicId, partitions: asked }) => ({
-    topic,
-    topicId,
-    partitions: asked.map(({ partition }) => {
-      const result = next()
-      return {
-        partitionIndex: partition,
-        lastStableOffset: result.highWatermark,
-        abortedTransactions,
-        ...result,
-      }
-    }),
-  }))
-  return { responses }
-}
+    return { responses }
+  },
 
-export const listOffsets: KafkaAdapter<'ListOffsets'> = function* (exchange, request) {
-  const body = request.topics.flatMap((topic) =>
-    topic.partitions.map(({ partitionIndex, timestamp }) => ({
+  /** A producer always gets a new id, even if it asks for a new epoch of its old one. */
+  *InitProducerId(exchange, request) {
+    if (request.transactionalId)
+      return { errorCode: kafkaErrors.UNSUPPORTED_VERSION, producerEpoch: -1 }
+    const outcome = yield* attempt(exchange, 'producer', { body: undefined })
+    if ('value' in outcome) {
+      const { producerId, epoch } = outcome.value
+      return { errorCode: kafkaErrors.NONE, producerId, producerEpoch: epoch }
+    }
+    const isDenied = outcome.error.code === 'QUORATE_PERMISSION'
+    const error = isDenied ? 'CLUSTER_AUTHORIZATION_FAILED' : 'COORDINATOR_LOAD_IN_PROGRESS'
+    return { errorCode: kafkaErrors[error], producerEpoch: -1 }
+  },
+
+  /**
+   * Fetch sessions are declined, so every request names all its partitions. Both isolation levels read the same, because
+   * the records of a transaction get their offsets only when it commits.
+   */
+  *Fetch(exchange, request) {
+    if (request.sessionId !== 0 && request.sessionEpoch > 0)
+      return { errorCode: kafkaErrors.FETCH_SESSION_ID_NOT_FOUND, responses: [] }
+    const partitions = request.topics.flatMap((asked) => {
+      const topic = exchange.version >= 13 ? { uuid: asked.topicId } : { name: asked.topic }
+      return asked.partitions.map(({ partition, fetchOffset, partitionMaxBytes }) => ({
+        topic,
+        partition,
+        offset: fetchOffset,
+        maxBytes: partitionMaxBytes,
+      }))
+    })
+    const waitMs = request.minBytes > 0 ? request.maxWaitMs : 0
+    const body = { partitions, maxBytes: request.maxBytes, waitMs }
+    const outcome = yield* attempt(exchange, 'kafka-fetch', { body })
+    const next = inOrder(outcome, { highWatermark: -1, logStartOffset: -1, records: emptyChunks })
+    const abortedTransactions = request.isolationLevel === 0 ? null : []
+    const responses = request.topics.map(({ topic, topicId, partitions: asked }) => ({
       topic,
-      partition: partitionIndex,
-      at: timestamp,
-    })),
-  )
-  const next = inOrder(yield* attempt(exchange, 'kafka-list-offsets', { body }), { offset: -1 })
-  const topics = request.topics.map(({ name, partitions }) => ({
-    name,
-    partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...next() })),
-  }))
-  return { topics }
-}
+      topicId,
+      partitions: asked.map(({ partition }) => {
+        const result = next()
+        return {
+          partitionIndex: partition,
+          lastStableOffset: result.highWatermark,
+          abortedTransactions,
+          ...result,
+        }
+      }),
+    }))
+    return { responses }
+  },
 
-/**
- * Consumers ask this after a failover, to learn whether records that they have read were truncated. That never happens
- * here, so every epoch is said to reach to the end of the log.
- */
-export const offsetForLeaderEpoch: KafkaAdapter<'OffsetForLeaderEpoch'> = function* (
-  exchange,
-  request,
-) {
-  const body = request.topics.flatMap(({ topic: name, partitions }) => {
-    const topic = { name }
-    return partitions.map(({ partition }) => ({ topic, partition, at: 'next' as const }))
-  })
-  const next = inOrder(yield* attempt(exchange, 'kafka-list-offsets', { body }), { offset: -1 })
-  const topics = request.topics.map(({ topic, partitions }) => ({
-    topic,
-    partitions: partitions.map(({ partition, leaderEpoch }) => {
-      const { errorCode, offset } = next()
-      return { errorCode, partition, leaderEpoch: offset < 0 ? -1 : leaderEpoch, endOffset: offset }
-    }),
-  }))
-  return { topics }
-}
+  *ListOffsets(exchange, request) {
+    const body = request.topics.flatMap((topic) =>
+      topic.partitions.map(({ partitionIndex, timestamp }) => ({
+        topic,
+        partition: partitionIndex,
+        at: timestamp,
+      })),
+    )
+    const next = inOrder(yield* attempt(exchange, 'kafka-list-offsets', { body }), { offset: -1 })
+    const topics = request.topics.map(({ name, partitions }) => ({
+      name,
+      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...next() })),
+    }))
+    return { topics }
+  },
+
+  /**
+   * Consumers ask this after a failover, to learn whether records that they have read were truncated. That never happens
+   * in quorate, so the answer for every epoch is the end of the log.
+   */
+  *OffsetForLeaderEpoch(exchange, request) {
+    const body = request.topics.flatMap(({ topic: name, partitions }) => {
+      const topic = { name }
+      return partitions.map(({ partition }) => ({ topic, partition, at: 'next' as const }))
+    })
+    const next = inOrder(yield* attempt(exchange, 'kafka-list-offsets', { body }), { offset: -1 })
+    const topics = request.topics.map(({ topic, partitions }) => ({
+      topic,
+      partitions: partitions.map(({ partition, leaderEpoch }) => {
+        const { errorCode, offset } = next()
+        return {
+          errorCode,
+          partition,
+          leaderEpoch: offset < 0 ? -1 : leaderEpoch,
+          endOffset: offset,
+        }
+      }),
+    }))
+    return { topics }
+  },
+} satisfies Partial<KafkaAdapters>

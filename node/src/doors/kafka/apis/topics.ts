@@ -15,10 +15,10 @@ import {
   kafkaErrors,
 } from '../../../api/kafka-errors.ts'
 import { type CallResult, invalidRequest } from '../../../api/request.ts'
-import { all, sleep, type Task } from '../../../api/task.ts'
+import type { Task } from '../../../api/task.ts'
 import { limits } from '../../../limits/limits.ts'
 import type { KafkaRequest, KafkaResponse } from '../wire/messages.ts'
-import { attempt, type KafkaAdapter, type KafkaExchange } from './context.ts'
+import { attempt, type KafkaAdapters, type KafkaExchange, serveEach } from './context.ts'
 import { referencesOf } from './metadata.ts'
 
 const resourceTypes = { topic: 2, broker: 4 }
@@ -26,24 +26,6 @@ const configSources = { topic: 1, default: 5 }
 const configTypes = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 }
 /** The operations of IncrementalAlterConfigs, by their codes. */
 const configOperations = ['set', 'delete', 'append', 'subtract'] as const
-const operationsAtOnce = 16
-
-/**
- * Runs a task for each item, a few at a time, so that a large request fills no queue and blocks no other client. It
- * stops early once the client has left, because the request then no longer counts against the limit on memory.
- */
-function* inBatches<Item, Result>(
-  { caller }: KafkaExchange,
-  items: readonly Item[],
-  run: (item: Item) => Task<Result>,
-): Task<Result[]> {
-  const results: Result[] = []
-  for (let at = 0; at < items.length && !caller.closed; at += operationsAtOnce) {
-    if (at > 0) yield* sleep(0)
-    results.push(...(yield* all(items.slice(at, at + operationsAtOnce).map(run))))
-  }
-  return results
-}
 
 /** Returns one item for each key, and says whether the key occurs more than once. */
 function distinct<Item>(
@@ -73,7 +55,7 @@ function statusOf(
 ): { errorCode: number; errorMessage: string | null } {
   if ('value' in outcome) return { errorCode: kafkaErrors.NONE, errorMessage: null }
   const { error } = outcome
-  // A missing leader is that of the metadata log here, and clients expect a timeout when the controller is missing.
+  // QUORATE_NO_LEADER means that the metadata log has no leader. Kafka reports a missing controller as a timeout.
   const usual = kafkaErrorOf(error, { QUORATE_NO_LEADER: 'REQUEST_TIMED_OUT', ...overrides })
   return {
     errorCode: error instanceof KafkaArgumentError ? error.kafkaCode : usual,
@@ -93,43 +75,6 @@ function configOf({ name, type, value, defaultValue }: KafkaConfigEntry, include
     configType: configTypes[type],
     synonyms: includeSynonyms ? [...(own ? [own] : []), byDefault] : [],
   }
-}
-
-export const createTopics: KafkaAdapter<'CreateTopics'> = function* (exchange, request) {
-  const wanted = distinct(request.topics, ({ name }) => name)
-  // With `validateOnly`, every topic could succeed, and its options would make the response 50 times the request.
-  if (wanted.length > limits.topicsMax) {
-    const status = statusOf(refused(`a request can create at most ${limits.topicsMax} topics`))
-    return { topics: wanted.map(({ name }) => ({ name, ...status, configs: [] })) }
-  }
-  const topics = yield* inBatches(exchange, wanted, function* ({ name, ...topic }) {
-    const body = {
-      partitions: topic.numPartitions,
-      replicas: topic.replicationFactor,
-      isPlacedManually: topic.assignments.length > 0,
-      changes: topic.configs.map((config) => ({ ...config, operation: 'set' as const })),
-      dryRun: request.validateOnly,
-    }
-    const outcome = topic.isRepeated
-      ? refused('the topic is named more than once')
-      : yield* attempt(exchange, 'kafka-create-topic', { topic: name, body })
-    const created = 'value' in outcome ? outcome.value : undefined
-    return {
-      name,
-      ...statusOf(outcome),
-      topicId: created?.uuid,
-      numPartitions: created?.partitions,
-      replicationFactor: created?.replicas,
-      configs: created?.configs.map((entry) => configOf(entry)) ?? [],
-    }
-  })
-  return { topics }
-}
-
-export const deleteTopics: KafkaAdapter<'DeleteTopics'> = function* (exchange, request) {
-  const named = [...new Set(request.topicNames)].map((name) => ({ name }))
-  const wanted = [...named, ...referencesOf(request.topics)]
-  return { responses: yield* inBatches(exchange, wanted, (asked) => deleteTopic(exchange, asked)) }
 }
 
 function* deleteTopic(
@@ -160,48 +105,6 @@ function* nameOf(exchange: KafkaExchange, asked: KafkaTopicReference): Task<Call
   return 'error' in route ? { error: new QuorateError(route.error) } : { value: route.name }
 }
 
-export const deleteRecords: KafkaAdapter<'DeleteRecords'> = function* (exchange, request) {
-  const topics = yield* inBatches(
-    exchange,
-    request.topics,
-    function* ({ name, partitions: wanted }) {
-      const partitions = yield* inBatches(exchange, wanted, function* ({ partitionIndex, offset }) {
-        const body = {
-          partition: partitionIndex,
-          below: offset === -1 ? ('latest' as const) : offset,
-        }
-        const outcome = yield* attempt(exchange, 'kafka-delete-records', { topic: name, body })
-        return {
-          partitionIndex,
-          lowWatermark: 'value' in outcome ? outcome.value : -1,
-          ...statusOf(outcome),
-        }
-      })
-      return { name, partitions }
-    },
-  )
-  return { topics }
-}
-
-export const describeConfigs: KafkaAdapter<'DescribeConfigs'> = function* (exchange, request) {
-  const results = yield* inBatches(
-    exchange,
-    distinct(request.resources, resourceKey),
-    function* (resource) {
-      const { resourceType, resourceName } = resource
-      const outcome = yield* entriesOf(exchange, resourceType, resourceName)
-      // A resource that is named more than once is answered once, with all its options.
-      const keys = new Set(resource.isRepeated ? [] : resource.configurationKeys)
-      const readOnly = resourceType === resourceTypes.broker
-      const configs = ('value' in outcome ? outcome.value : [])
-        .filter(({ name }) => keys.size === 0 || keys.has(name))
-        .map((entry) => ({ ...configOf(entry, request.includeSynonyms), readOnly }))
-      return { resourceType, resourceName, configs, ...statusOf(outcome) }
-    },
-  )
-  return { results }
-}
-
 function* entriesOf(
   exchange: KafkaExchange,
   type: number,
@@ -214,41 +117,22 @@ function* entriesOf(
   return refused(`quorate describes only topics and brokers, not resources of type ${type}`)
 }
 
-export const alterConfigs: KafkaAdapter<'AlterConfigs'> = (exchange, request) => {
-  const resources = request.resources.map((resource) => ({
-    ...resource,
-    configs: resource.configs.map((config) => ({
-      ...config,
-      configOperation: configOperations.indexOf('set'),
-    })),
-  }))
-  return alterAll(exchange, { ...request, resources }, { resetsOthers: true })
-}
-
-export const incrementalAlterConfigs: KafkaAdapter<'IncrementalAlterConfigs'> = (
-  exchange,
-  request,
-) => alterAll(exchange, request, { resetsOthers: false })
-
 function* alterAll(
   exchange: KafkaExchange,
   { resources, validateOnly: dryRun }: KafkaRequest<'IncrementalAlterConfigs'>,
   { resetsOthers }: { readonly resetsOthers: boolean },
 ): Task<KafkaResponse<'AlterConfigs'>> {
-  const responses = yield* inBatches(
-    exchange,
-    distinct(resources, resourceKey),
-    function* (resource) {
-      const { resourceType, resourceName } = resource
-      const changes = resource.isRepeated
-        ? refused('the topic is named more than once')
-        : changesOf(resource)
-      if ('error' in changes) return { resourceType, resourceName, ...statusOf(changes) }
-      const body = { changes: changes.value, resetsOthers, dryRun }
-      const outcome = yield* attempt(exchange, 'kafka-alter-configs', { topic: resourceName, body })
-      return { resourceType, resourceName, ...statusOf(outcome) }
-    },
-  )
+  const wanted = distinct(resources, resourceKey)
+  const responses = yield* serveEach(exchange, wanted, function* (resource) {
+    const { resourceType, resourceName } = resource
+    const changes = resource.isRepeated
+      ? refused('the topic is named more than once')
+      : changesOf(resource)
+    if ('error' in changes) return { resourceType, resourceName, ...statusOf(changes) }
+    const body = { changes: changes.value, resetsOthers, dryRun }
+    const outcome = yield* attempt(exchange, 'kafka-alter-configs', { topic: resourceName, body })
+    return { resourceType, resourceName, ...statusOf(outcome) }
+  })
   return { responses }
 }
 
@@ -263,9 +147,109 @@ function changesOf(
   for (const { name, value, configOperation } of resource.configs) {
     const operation = configOperations[configOperation]
     if (operation === undefined)
-      return refused(`there is no operation ${configOperation} on options`)
+      return refused(`the config operation ${configOperation} is unknown; use 0 to 3`)
     if (changes.has(name)) return refused('an option is named more than once')
     changes.set(name, { name, operation, value })
   }
   return { value: [...changes.values()] }
 }
+
+export const topicAdapters = {
+  *CreateTopics(exchange, request) {
+    const wanted = distinct(request.topics, ({ name }) => name)
+    // This check bounds the response. With `validateOnly`, any number of topics could succeed, and each result lists all
+    // options of its topic.
+    if (wanted.length > limits.topicsMax) {
+      const status = statusOf(refused(`a request can create at most ${limits.topicsMax} topics`))
+      return { topics: wanted.map(({ name }) => ({ name, ...status, configs: [] })) }
+    }
+    const topics = yield* serveEach(exchange, wanted, function* ({ name, ...topic }) {
+      const body = {
+        partitions: topic.numPartitions,
+        replicas: topic.replicationFactor,
+        isPlacedManually: topic.assignments.length > 0,
+        changes: topic.configs.map((config) => ({ ...config, operation: 'set' as const })),
+        dryRun: request.validateOnly,
+      }
+      const outcome = topic.isRepeated
+        ? refused('the topic is named more than once')
+        : yield* attempt(exchange, 'kafka-create-topic', { topic: name, body })
+      const created = 'value' in outcome ? outcome.value : undefined
+      return {
+        name,
+        ...statusOf(outcome),
+        topicId: created?.uuid,
+        numPartitions: created?.partitions,
+        replicationFactor: created?.replicas,
+        configs: created?.configs.map((entry) => configOf(entry)) ?? [],
+      }
+    })
+    return { topics }
+  },
+
+  *DeleteTopics(exchange, request) {
+    const named = [...new Set(request.topicNames)].map((name) => ({ name }))
+    const wanted = [...named, ...referencesOf(request.topics)]
+    return {
+      responses: yield* serveEach(exchange, wanted, (asked) => deleteTopic(exchange, asked)),
+    }
+  },
+
+  *DeleteRecords(exchange, request) {
+    const topics = yield* serveEach(
+      exchange,
+      request.topics,
+      function* ({ name, partitions: wanted }) {
+        const partitions = yield* serveEach(
+          exchange,
+          wanted,
+          function* ({ partitionIndex, offset }) {
+            const body = {
+              partition: partitionIndex,
+              below: offset === -1 ? ('latest' as const) : offset,
+            }
+            const outcome = yield* attempt(exchange, 'kafka-delete-records', { topic: name, body })
+            return {
+              partitionIndex,
+              lowWatermark: 'value' in outcome ? outcome.value : -1,
+              ...statusOf(outcome),
+            }
+          },
+        )
+        return { name, partitions }
+      },
+    )
+    return { topics }
+  },
+
+  *DescribeConfigs(exchange, request) {
+    const resources = distinct(request.resources, resourceKey)
+    const results = yield* serveEach(exchange, resources, function* (resource) {
+      const { resourceType, resourceName } = resource
+      const outcome = yield* entriesOf(exchange, resourceType, resourceName)
+      // A resource that is named more than once is answered once, with all its options.
+      const keys = new Set(resource.isRepeated ? [] : resource.configurationKeys)
+      const readOnly = resourceType === resourceTypes.broker
+      const configs = ('value' in outcome ? outcome.value : [])
+        .filter(({ name }) => keys.size === 0 || keys.has(name))
+        .map((entry) => ({ ...configOf(entry, request.includeSynonyms), readOnly }))
+      return { resourceType, resourceName, configs, ...statusOf(outcome) }
+    })
+    return { results }
+  },
+
+  *AlterConfigs(exchange, request) {
+    const resources = request.resources.map((resource) => ({
+      ...resource,
+      configs: resource.configs.map((config) => ({
+        ...config,
+        configOperation: configOperations.indexOf('set'),
+      })),
+    }))
+    return yield* alterAll(exchange, { ...request, resources }, { resetsOthers: true })
+  },
+
+  *IncrementalAlterConfigs(exchange, request) {
+    return yield* alterAll(exchange, request, { resetsOthers: false })
+  },
+} satisfies Partial<KafkaAdapters>

@@ -128,7 +128,7 @@ class MessageReader {
 
   text(byteLength: number): string {
     const text = readUtf8(joinChunks(this.#takeToCopy(byteLength)), 0, byteLength)
-    // Replacing invalid UTF-8 makes a string longer, and the response must still be able to repeat it.
+    // Check the decoded size, because replacement characters make invalid UTF-8 longer, and responses echo strings.
     if (Buffer.byteLength(text) > readerLimits.stringBytesMax)
       throw invalidRequest(`a string has more than ${readerLimits.stringBytesMax} bytes`)
     return text

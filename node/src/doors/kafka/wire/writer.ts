@@ -85,7 +85,7 @@ class MessageWriter {
       this.#length(layout, batches.byteLength)
       if (batches.byteLength > 0) this.#inserts.push({ position: fields.byteLength, batches })
     } else {
-      // Only an error message that quotes a very long name can exceed the longest string.
+      // Truncate a string to Kafka's maximum length. Only an error message that quotes a long name can exceed it.
       const bytes =
         typeof value === 'string' ? utf8Bytes(value).subarray(0, 0x7fff) : (value as Uint8Array)
       this.#length(layout, bytes.byteLength)
