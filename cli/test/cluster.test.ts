@@ -546,14 +546,18 @@ describe('the status of a cluster with TLS', () => {
     expect(nodeRows(nodes)[0]).toMatchObject({ issuer: 'new' })
   })
 
-  test('shows Kafka addresses, and names a node without one, only if some node has one', () => {
+  test('shows Kafka addresses and warnings only if a node has a Kafka port', () => {
     const plain: NodeStatus[] = [node('n2'), { node: 'n3', up: false }]
     expect(nodeRows(plain)[0]).not.toHaveProperty('kafka')
-    expect(kafkaWarnings({ nodes: plain })).toEqual([])
+    expect(kafkaWarnings({ nodes: plain, level: 6 })).toEqual([])
     const nodes = [{ ...node('n1'), kafka: 'one:9092', brokerId: 1 }, ...plain]
     expect(nodeRows(nodes)[0]).toMatchObject({ brokerId: 1 })
     expect(nodeRows(nodes).map(({ kafka }) => kafka)).toEqual(['one:9092', 'off', undefined])
-    expect(kafkaWarnings({ nodes })).toEqual([expect.stringMatching(/^! n2 .*--kafka-listen$/)])
+    // A node of an older version would refuse --kafka-listen.
+    expect(kafkaWarnings({ nodes, level: 6 })).toEqual([expect.stringContaining('feature level 7')])
+    expect(kafkaWarnings({ nodes, level: 7 })).toEqual([
+      expect.stringMatching(/^! n2 .*--kafka-listen$/),
+    ])
   })
 
   test('has columns for TLS only if a node has a certificate', () => {

@@ -39,5 +39,5 @@ function whyUnavailable({ open, level, health }: DoorParts): string | undefined 
   if (open.address() === '') return 'the node is starting'
   if (health.standing.isFenced) return 'the data directory of this node is out of date'
   if (level.has(kafkaLevel)) return undefined
-  return `Kafka clients need feature level ${kafkaLevel}; quorate cluster status shows what holds it back`
+  return `Kafka clients need feature level ${kafkaLevel}; quorate cluster status names the nodes that keep the cluster below it`
 }

@@ -1,10 +1,12 @@
-// Rolling upgrades from each release to this checkout, while clients of both versions keep working.
+// Rolling upgrades from each release to this checkout, while clients of both versions keep working. The upgraded nodes
+// also open their Kafka ports.
 
 import { type Client, topic } from '@quorate/client'
-import { latestLevel } from '@quorate/node/limits/level'
+import { kafkaLevel, latestLevel } from '@quorate/node/limits/level'
 import {
   PlannedCluster,
   type PlannedOptions,
+  quorate,
   quorateScript,
   RecordedLoad,
   runCommand,
@@ -14,6 +16,7 @@ import { ReleasedClient } from '../../../src/released/released-client.ts'
 import { releasedScript } from '../../../src/released/released-program.ts'
 import { levelOf, releases } from '../../../src/released/releases.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
+import { drainGroup, kcat, readTopic, writeTopic } from '../../support/kafka/kcat.ts'
 import { needs } from '../../support/needs.ts'
 
 const partitions = 3
@@ -55,13 +58,24 @@ async function restartAll(
   cluster: PlannedCluster,
   client: Client,
   optionsOf: (id: string) => Pick<PlannedOptions, 'script' | 'arguments'>,
+  ids = ['n1', 'n2', 'n3'],
 ): Promise<void> {
-  for (const id of ['n1', 'n2', 'n3']) {
+  for (const id of ids) {
     const canStop = async () => (await client.admin.canStop(id)).canStop
     await cluster.waitUntil(`${id} can be stopped`, canStop)
     await cluster.node(id).kill('SIGTERM')
     await cluster.restartWith(id, optionsOf(id))
   }
+}
+
+function upgraded(...flags: string[]): Pick<PlannedOptions, 'script' | 'arguments'> {
+  return { script: quorateScript, arguments: ['--kafka-listen', '127.0.0.1:0', ...flags] }
+}
+
+/** Returns the Kafka address that n1 has chosen at its latest start. */
+function brokerOf(cluster: PlannedCluster): string {
+  const events = cluster.node('n1').events()
+  return String(events.findLast(({ event }) => event === 'node.started')!['kafka'])
 }
 
 async function valuesByPartition(client: Client, name: string): Promise<string[][]> {
@@ -106,11 +120,36 @@ async function startRelay(
   }
 }
 
+/** Checks that n1 refuses a Kafka client, and that both its log and `cluster status` give the reason. */
+async function expectKafkaRefused(cluster: PlannedCluster): Promise<void> {
+  const reason = `feature level ${kafkaLevel}`
+  await expect(kcat(brokerOf(cluster), ['-P', '-t', 'old'], ['too early'])).rejects.toThrow(
+    'are down',
+  )
+  const givesReason = ({ event, text }: Record<string, unknown>) =>
+    event === 'kafka.connection-closed' && String(text).includes(reason)
+  await cluster.waitUntil('n1 logs the reason', () => cluster.node('n1').events().some(givesReason))
+  const { stdout, stderr } = await quorate(['cluster', 'status', '--server', cluster.servers[0]!])
+  expect(stdout + stderr).toContain(reason)
+}
+
+/** Checks that a Kafka client reads what the released client has sent, and that its group keeps its offsets. */
+async function expectKafkaServed(cluster: PlannedCluster, client: Client): Promise<void> {
+  const broker = brokerOf(cluster)
+  const stored = (await valuesByPartition(client, 'old')).flat().sort()
+  expect((await readTopic(broker, 'old')).sort()).toEqual(stored)
+  expect((await drainGroup(broker, 'readers', 'old')).sort()).toEqual(stored)
+  await writeTopic(broker, 'old', ['from-kafka'])
+  expect(await drainGroup(broker, 'readers', 'old')).toEqual(['from-kafka'])
+  const hasNoLag = async () => (await client.admin.describeGroup('readers'))[0]?.lag === 0
+  await cluster.waitUntil('the Kafka group has no lag', hasNoLag)
+}
+
 // The upgrades mostly wait for nodes to stop and start, so they run side by side.
 // Guarantee 26.
 test.concurrent.for(releases)(
-  'a cluster of $commit is upgraded node by node under load, rolled back, and upgraded again: no send is refused, and nothing is lost, repeated or reordered',
-  { ...needs('git-history'), timeout: 400_000 },
+  'a cluster of $commit is upgraded node by node under load, rolled back, and upgraded again: no send is refused, nothing is lost, repeated or reordered, and Kafka clients are served at the end',
+  { ...needs('git-history', 'kafka-clients'), timeout: 400_000 },
   async (release, { onTestFinished }) => {
     const released = releasedScript(release)
     const raisesLevel = latestLevel > release.level
@@ -118,6 +157,7 @@ test.concurrent.for(releases)(
       await PlannedCluster.start({ script: released }),
       onTestFinished,
     )
+    const releasedCommand = cluster.node('n3').command
     const client = await cluster.connect()
     const level = async () => {
       // Nodes of level 1 report no level.
@@ -142,17 +182,21 @@ test.concurrent.for(releases)(
     stoppedAfterwards(load, onTestFinished).start()
     const follower = stoppedAfterwards(new Follower(client, 'new'), onTestFinished)
 
-    await restartAll(cluster, client, (id) => ({
-      script: quorateScript,
-      arguments: id === 'n1' ? ['--level-max', `${release.level}`] : [],
-    }))
+    await cluster.waitUntil('the release has stored records', async () =>
+      (await valuesByPartition(client, 'old')).every((values) => values.length > 0),
+    )
+    await restartAll(cluster, client, (id) =>
+      id === 'n1' ? upgraded('--level-max', `${release.level}`) : upgraded(),
+    )
     expect(await level()).toEqual({
       reached: release.level,
       levelHeldBy: raisesLevel ? ['n1'] : [],
     })
     await restartAll(cluster, client, () => ({ script: released }))
     expect(await level()).toEqual({ reached: release.level, levelHeldBy: [] })
-    await restartAll(cluster, client, () => ({ script: quorateScript }))
+    await restartAll(cluster, client, () => upgraded(), ['n1', 'n2'])
+    if (release.level < kafkaLevel) await expectKafkaRefused(cluster)
+    await restartAll(cluster, client, () => upgraded(), ['n3'])
     const isLatest = async () => (await level()).reached === latestLevel
     await cluster.waitUntil('the cluster has the latest level', isLatest)
     const upgradedMs = performance.now()
@@ -165,12 +209,12 @@ test.concurrent.for(releases)(
     await checkRelay?.()
     await cluster.waitUntil('everything was read', () => follower.records === load.acked)
     await follower.stop()
+    await expectKafkaServed(cluster, client)
 
     if (raisesLevel) {
       // The release must refuse a data directory whose level it does not know.
       await cluster.node('n3').kill('SIGTERM')
-      const [, , ...words] = cluster.node('n3').command
-      const refused = await runCommand(process.execPath, [released, ...words])
+      const refused = await runCommand(process.execPath, releasedCommand.slice(1))
       expect(refused.exitCode).toBe(1)
       expect(refused.stderr).toContain('QUORATE_FORMAT_VERSION')
     }
