@@ -1,0 +1,109 @@
+// Checks how a node treats the Kafka features that it refuses or ignores, and how its own features appear to Kafka clients.
+import { chunksOf, decodeBatch } from '@quorate/protocol'
+import { expect, onTestFinished, test } from 'vitest'
+import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
+import { readRequest } from '../../src/doors/kafka/wire/reader.ts'
+import { batchOf } from '../node/client.ts'
+import { TestCluster } from '../node/cluster.ts'
+import { KafkaTestClient } from './support.ts'
+
+const batch = () => batchOf({ values: ['a', 'b'] })
+
+function start(topicOptions: object = {}) {
+  const cluster = TestCluster.ready('kafka-differences', 1, { kafka: true })
+  onTestFinished(() => expect(cluster.defects).toEqual([]))
+  const native = cluster.client('n1')
+  native.create('t', topicOptions)
+  cluster.pass(200)
+  return { cluster, native, kafka: new KafkaTestClient(cluster) }
+}
+
+test('each request of a transactional producer is refused, and nothing is stored', () => {
+  const { kafka } = start()
+  const transactionalId = 'payments'
+  const errorMessage = expect.stringContaining('transactional.id')
+  const found = kafka.request('FindCoordinator', { keyType: 1, coordinatorKeys: [transactionalId] })
+  expect(found.coordinators).toMatchObject([
+    { errorCode: errors.CLUSTER_AUTHORIZATION_FAILED, errorMessage },
+  ])
+  const producer = kafka.request('InitProducerId', { transactionalId, transactionTimeoutMs: 1000 })
+  expect(producer.errorCode).toBe(errors.UNSUPPORTED_VERSION)
+  const topicData = [{ name: 't', partitionData: [{ index: 0, records: batch() }] }]
+  const written = kafka.request('Produce', {
+    transactionalId,
+    acks: -1,
+    timeoutMs: 1000,
+    topicData,
+  })
+  expect(written.responses[0]!.partitionResponses).toMatchObject([
+    { errorCode: errors.UNSUPPORTED_VERSION, errorMessage },
+  ])
+  expect(kafka.offsetAt('t', -1).offset).toBe(0)
+})
+
+test('a Fetch opens no session, and ignores its minimum size, isolation level and leader epoch', () => {
+  const { kafka } = start()
+  kafka.produce('t', batch())
+  const partitions = [
+    { partition: 0, fetchOffset: 0, partitionMaxBytes: 1e6, currentLeaderEpoch: 99 },
+  ]
+  const options = {
+    maxWaitMs: 30_000,
+    minBytes: 1e6,
+    maxBytes: 1e6,
+    isolationLevel: 1,
+    sessionEpoch: 0,
+  }
+  const pending = kafka.ask('Fetch', { ...options, topics: [{ topic: 't', partitions }] }, 12)
+  expect(kafka.fetched(pending, 50)).toMatchObject([{ values: ['a', 'b'], lastStableOffset: 2 }])
+  expect(pending.response).toMatchObject({ errorCode: errors.NONE, sessionId: 0 })
+})
+
+test('a Kafka consumer receives an expired record, with the time of its expiry', () => {
+  const { cluster, kafka, native } = start()
+  native.wait(native.ask('$Q.1.send.t', chunksOf(Buffer.from('a')), { 'q-ttl': '1s' }))
+  cluster.pass(2000)
+  const [record] = decodeBatch(kafka.fetch('t', [0])[0]!.records!)
+  expect(record!.headers).toMatchObject([{ key: 'q-expires-at' }])
+})
+
+test("a Kafka group's lag counts towards maxBacklog, and the producer gets a retriable error", () => {
+  const { cluster, kafka } = start({ maxBacklog: 2 })
+  const commit = (committedOffset: number) => {
+    const topics = [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset }] }]
+    kafka.request('OffsetCommit', { groupId: 'g', memberId: '', topics })
+    cluster.pass(3000)
+  }
+  kafka.request('FindCoordinator', { coordinatorKeys: ['g'] })
+  kafka.produce('t', batch())
+  commit(0)
+  expect(kafka.produce('t', batch()).errorCode).toBe(errors.NOT_ENOUGH_REPLICAS)
+  commit(2)
+  expect(kafka.produce('t', batch())).toMatchObject({ errorCode: errors.NONE, baseOffset: 2 })
+})
+
+test('the metrics of a topic count the records of Kafka producers', () => {
+  const { cluster, kafka } = start()
+  kafka.produce('t', batch())
+  expect(cluster.node('n1').broker!.metrics.render()).toContain(
+    'quorate_topic_produced_records_total{topic="t"} 2\n',
+  )
+})
+
+test.each([
+  ['7fffffffffffffff', Number.MAX_SAFE_INTEGER],
+  ['8000000000000000', Number.MIN_SAFE_INTEGER],
+])(
+  'the reader skips unknown tagged fields, and reads 0x%s as the nearest safe integer',
+  (int64, producerId) => {
+    // There is one tagged field, which has the tag 9 and two bytes.
+    const tags = '01 09 02 abcd'
+    const header = `0016 0004 00000001 0000 ${tags}`
+    const frame = Buffer.from(
+      `${header} 00 000003e8 ${int64} 0007 ${tags}`.replaceAll(' ', ''),
+      'hex',
+    )
+    const { body } = readRequest({ api: 'InitProducerId', version: 4 }, chunksOf(frame))
+    expect(body).toMatchObject({ transactionTimeoutMs: 1000, producerId, producerEpoch: 7 })
+  },
+)
