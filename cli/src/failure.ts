@@ -279,7 +279,8 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_UNKNOWN_GROUP: 'check the name with quorate group ls',
   QUORATE_GROUP_CONFIG_MISMATCH:
     "use the group's order, or stop its members and change the order with quorate group reset",
-  QUORATE_GROUP_IN_USE: "stop the group's members first; quorate group describe lists them",
+  QUORATE_GROUP_IN_USE:
+    "stop the group's members first; to list them: quorate group describe GROUP",
   QUORATE_GROUPS_FULL: 'remove unused groups with quorate group rm',
   QUORATE_LEASE_LOST: 'continue with the next message; this one may be delivered again',
   QUORATE_HANDLER_TIMEOUT: 'find out what the handler is waiting for, or raise its timeout option',

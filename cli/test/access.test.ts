@@ -326,7 +326,7 @@ test('a topic grant gets a note if it is * or names no existing topic', async ()
   expect(await notes(() => Promise.reject(new Error('no answer')))).not.toContain('no topic')
 })
 
-test('a grant on the Kafka name of a dead-letter queue points to the queue, unless it is a real topic', async () => {
+test('a grant on __dlq.billing gets a note about dead letters, unless a real topic has that name', async () => {
   const notes = (topic: string) =>
     topicNotes({ admin: { listTopics: async () => [{ topic }] } } as never, [
       { right: 'consume', on: '__dlq.billing' },

@@ -85,7 +85,7 @@ test('a Kafka group is described without native settings, and its name cannot co
   const kafka = { group: 'a\u001b[2J', protocol: 'kafka', orderBy: 'partition', lag: 0 } as const
   expect(descriptionText({ ...billing, ...kafka, partitions }, 0).split('\n', 5)).toEqual([
     'a\\u001b[2J at orders: 1 member, lag 0',
-    'Kafka group; its lag counts from the committed offsets',
+    'Kafka group; its lag is measured from the committed offsets',
     '',
     'PARTITION  OFFSET  LAG  LAG-BYTES  AGE  MEMBER',
     '0          -       -    -          -    one',

@@ -17,7 +17,6 @@ export {
   isKafkaInstalled,
   javaCommand,
   kafkaVersion,
-  runKafkaTool,
   startKafka,
 } from './kafka/apache-kafka.ts'
 export { memoryArguments, memoryInUse } from './process/node-usage.ts'

@@ -80,7 +80,7 @@ test('the built console is under 150 KiB compressed', () => {
   expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(150 * 1024)
 })
 
-test('the console does not deny a backlog that doctor cannot judge yet', () => {
+test('the console says which backlogs of Kafka groups doctor cannot detect', () => {
   const text = (evidence: object) => noFindingsText([{ protocol: 'kafka', evidence } as never])
   expect(text({ lag: 0 })).toBe('No backlog is stuck or growing.')
   expect(text({ lag: 5 })).toMatch(/^No problem was found.* 90 seconds/)

@@ -10,7 +10,7 @@ import { verified } from '../online-rig.ts'
 import { restore, salvageAll } from '../restore-rig.ts'
 import { takeBackup } from '../take-backup.ts'
 
-test('a restore brings back the offsets of the cut without the members, and lag never includes the gap', () => {
+test('a restore brings back the committed offsets but not the members, and lag never includes the gap', () => {
   const rig = new MixedRig(3)
   const { cluster } = rig
   const member = rig.join('my.app')
@@ -35,7 +35,7 @@ test('a restore brings back the offsets of the cut without the members, and lag 
   expect(rig.committed('my.app')).toEqual([15, 10])
 })
 
-test('a backup has the offsets whose log entries retention has deleted from $kafka', () => {
+test('a backup keeps committed offsets after retention has deleted their entries from the log of $kafka', () => {
   const rig = new MixedRig(1, { partitions: 32 })
   rig.commit('early', [4, 5])
   const partitions = Array.from({ length: 32 }, (_, partitionIndex) => ({

@@ -106,7 +106,7 @@ export async function topicNotes({ admin }: Client, grants: readonly Grant[]): P
 export function deadLetterNote(name: string, user = 'USER'): string | undefined {
   const queue = `$${name.slice(2)}`
   if (!name.startsWith('__') || !isLetterTopic(queue)) return undefined
-  return `a grant on ${name} does not let Kafka clients read dead letters, because the rights of ${queue} apply; to see them: quorate acl explain ${user} consume ${shellWord(queue)}`
+  return `a grant on ${name} does not let Kafka clients read dead letters; to see the grants that they need: quorate acl explain ${user} consume ${shellWord(queue)}`
 }
 
 /** Returns the flags that give these rights, such as `--role monitor --produce 'app-*'`. */

@@ -57,7 +57,7 @@ async function runMove(topic: string, text: string, options: MoveOptions): Promi
   const move = await withClient(options, async (client) => {
     const begun = await client.admin.movePartition(topic, partition, replicas)
     if (options.wait && topic === kafkaTopicName) {
-      // This topic cannot be described, so only the status shows its move.
+      // `describeTopic` refuses this internal topic, so the cluster status is polled instead.
       await waitUntilDone(options, async () => {
         const { moves } = await client.admin.clusterStatus()
         return moves.some((each) => each.topic === topic) ? `${topic} is moving` : undefined

@@ -134,7 +134,9 @@ export function checkAnyGroup(name: string): void {
 
 export function checkGroup(name: string): void {
   if (validGroupName(name)) return
-  const ofKafka = validKafkaGroupName(name) ? '; this command is not for Kafka groups' : ''
+  const ofKafka = validKafkaGroupName(name)
+    ? '; a Kafka group may have such a name, but this command works only on native groups'
+    : ''
   throw new UsageError(
     `${JSON.stringify(name)} is not a valid group name; use ${groupNameRule}${ofKafka}`,
   )

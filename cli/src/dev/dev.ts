@@ -34,7 +34,7 @@ interface DevOptions extends Partial<FabricFlags> {
   readonly port: string
   readonly httpPort: string
   readonly consolePort?: string
-  /** The first Kafka port, or true for the usual one. */
+  /** The Kafka port of the first node, or true if `--kafka` was given without a port. */
   readonly kafka?: string | true
   readonly ephemeral?: boolean
   readonly secure?: boolean
@@ -70,7 +70,7 @@ export function define(dev: CliCommand): void {
     )
     .option(
       '--kafka [port]',
-      `also serve Kafka clients, from this port on; assigned like --port (default port: ${usualKafkaPort})`,
+      `also serve Kafka clients; the first node uses this port or ${usualKafkaPort}, the other nodes use the next ports, and 0 picks free ones`,
     )
     .option('--ephemeral', 'start without data, and remove the data on exit')
     .option(

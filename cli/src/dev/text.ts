@@ -110,7 +110,7 @@ function kafkaLines({ nodes, folder, credentials }: Welcome): string[] {
   const servers = nodes.flatMap(({ kafka }) => kafka ?? [])
   if (servers.length === 0) return []
   const login = [
-    '  security.protocol=SASL_SSL  sasl.mechanism=SCRAM-SHA-256',
+    '  security.protocol=SASL_SSL  sasl.mechanism=SCRAM-SHA-512',
     `  log in as admin, with the password in ${credentials}, and trust ${folder}/ca.pem`,
   ]
   return [

@@ -225,7 +225,7 @@ function heading(description: GroupDescription, nowMs: number): string {
   const state = `${who}, lag ${lag ?? 'unknown'}${oldest}`
   const settings =
     description.protocol === 'kafka'
-      ? 'Kafka group; its lag counts from the committed offsets'
+      ? 'Kafka group; its lag is measured from the committed offsets'
       : `order by ${orderBy}, ${settingsText(description)}`
   return `${printable(group)} at ${topic}: ${state}\n${settings}`
 }
@@ -332,7 +332,7 @@ function noCommitNotes({ partitions }: GroupDescription): string[] {
   if (counts.length === 0) return []
   const records = counts.reduce((total, count) => total + count)
   return [
-    `~ the lag leaves out ${counted(records, 'record')} in ${counted(counts.length, 'partition')} without a commit; this is normal if the consumers started at the end`,
+    `~ the lag leaves out ${counted(records, 'record')} in ${counted(counts.length, 'partition')} without a commit; this is normal if the consumers started at the end of the log`,
   ]
 }
 

@@ -39,7 +39,7 @@ export function addReset(group: CliCommand): void {
     .command('reset <group> <topic>')
     .clientOptions()
     .description(
-      "move a group's position in a topic; this discards its dead letters and parked records in the partitions that are reset; a native group can keep running, but a Kafka group must be stopped, except for --dry-run",
+      "move a group's position in a topic; this discards its dead letters and parked records in the partitions that are reset; a native group can keep running, but the consumers of a Kafka group must be stopped first",
     )
     .option(
       '--to <position>',
@@ -78,7 +78,7 @@ async function runReset(group: string, name: string, options: ResetOptions): Pro
     if (wish.to === 'latest') wish = { ...wish, to: { offsets } }
   }
   const done = await reset(dryRun)
-  // The first row decides the columns of a table, so each row names all fields.
+  // A table takes its columns from its first row, but a partition without a committed offset lacks some fields.
   const rows = done.partitions.map(({ partition, from, to, repeated, skipped }) => {
     return { partition, from, to, repeated, skipped }
   })
@@ -157,7 +157,7 @@ function effect({ partitions, protocol }: GroupReset, { orderBy }: Wish): string
   const unknown = partitions.filter(({ from }) => from === undefined).length
   const note =
     unknown > 0
-      ? `; the counts of records leave out ${counted(unknown, 'partition')} without a commit`
+      ? `; the numbers of repeated and skipped records leave out ${counted(unknown, 'partition')} without a commit`
       : ''
   return `this reset ${[...order, ...(partitions.length > 0 ? moves : ['moves nothing'])].join(', ')}${note}`
 }

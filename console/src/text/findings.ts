@@ -32,9 +32,9 @@ export function noFindingsText(diagnoses: readonly Diagnosis[]): string {
   const records = kafka.reduce((sum, { recordsWithoutCommit = 0 }) => sum + recordsWithoutCommit, 0)
   const notes = [
     kafka.some(({ lag = 0 }) => lag > 0) &&
-      'The lag of a Kafka group is reported only when it is 90 seconds old, because some consumers commit rarely.',
+      'A Kafka group is reported only when it is more than 90 seconds behind, because some consumers commit rarely.',
     records > 0 &&
-      `Lag leaves out ${counted(records, 'record')} in partitions for which a Kafka group has not committed.`,
+      `Lag leaves out ${counted(records, 'record')} in partitions where a Kafka group has never committed an offset.`,
   ].filter(Boolean)
   return notes.length === 0
     ? 'No backlog is stuck or growing.'

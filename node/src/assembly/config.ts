@@ -263,7 +263,7 @@ function checkKafkaAddresses({ kafkaListen: listen, kafkaAdvertise }: ServerConf
   )
 }
 
-/** Refuses a Kafka port that the node needs for another door. The failure to bind it would blame another process. */
+/** Refuses a Kafka port that is also the node's NATS or HTTP port. The later bind error would blame another process. */
 function checkKafkaPort({ kafkaListen }: ServerConfig, door: string, other: HostAndPort): void {
   if (kafkaListen?.port !== other.port || other.port === 0) return
   const { host, port } = kafkaListen
@@ -274,7 +274,7 @@ function checkKafkaPort({ kafkaListen }: ServerConfig, door: string, other: Host
   )
 }
 
-/** Returns `given`, unless it begins like an address in Kafka's own configuration, such as `PLAINTEXT://host:9092`. */
+/** Refuses an address that begins with a Kafka listener name, as in `PLAINTEXT://host:9092`. Returns any other. */
 function refuseListenerName(given: unknown): unknown {
   const [prefix] = /^\w+:\/\//.exec(String(given)) ?? []
   return prefix ? refuse(`${given} is not host:port; leave out ${prefix}`) : given

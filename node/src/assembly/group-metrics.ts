@@ -36,7 +36,7 @@ export function registerGroupMetrics(metrics: Metrics, sources: GroupMetricSourc
   )
   const all = metrics.onceInScrape(() => {
     const groupIds = new Set(tallies().map(({ groupId }) => groupId))
-    // The position of a Kafka group is unknown where it has not committed.
+    // Partitions in which a Kafka group has never committed are left out, because its position there is unknown.
     const known = [...groups.allLed()].filter(({ mirror }) => mirror?.exists !== false)
     return [...known, ...[...groupIds].flatMap((id) => groups.replaysOf(id) ?? [])]
   })

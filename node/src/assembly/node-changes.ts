@@ -40,6 +40,7 @@ export class NodeChanges {
     if (!isUp) this.#lostAtMs.set(node, this.#sources.environment.host.monotonicMs())
   }
 
+  /** Returns true if the peer became unreachable during the last `timeMs`. */
   wasLostWithin(node: string, timeMs: number): boolean {
     const lostAtMs = this.#lostAtMs.get(node) ?? -Infinity
     return this.#sources.environment.host.monotonicMs() - lostAtMs < timeMs

@@ -121,7 +121,7 @@ export class NodeHealth {
     return applies ? [{ name: 'zone-recorded', ok: !isZoneUnreported(sources) }] : []
   }
 
-  /** Keeps a node unready until Kafka clients can learn its address. Like `#zoneCheck`, it is skipped in an upgrade. */
+  /** Keeps a node unready until Kafka clients can learn its address. The check is skipped below `kafkaLevel`. */
   #kafkaCheck(): HealthCheck[] {
     const { open, opened } = this.#sources
     if (open.kafkaAddress() === undefined || opened.identity.formatVersion < kafkaLevel) return []

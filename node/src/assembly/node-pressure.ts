@@ -100,7 +100,7 @@ export class NodePressure {
       .filter(({ config }) => config.importance === 'high')
     for (const topic of important) {
       for (const { id, name, paused, protocol } of metadata().groupsOfTopic(topic.id)) {
-        // A Kafka group seems to be behind between two commits, even if it keeps up.
+        // Kafka groups never cause load shedding, because even one that keeps up shows lag until its next commit.
         if (protocol === 'kafka') continue
         const behindMs = Math.max(0, ...groups.ledOf(id).map((led) => slowMsOf(led, limits.lagMs)))
         if (paused || behindMs === 0) continue

@@ -1,5 +1,5 @@
-// Compares the zone and the Kafka address with which this node was started with its record in the metadata.
-// node-registration.ts reports a difference, and node-health.ts keeps the node unready until the metadata has it.
+// Checks whether the metadata has this node's current zone and Kafka address. If it does not, node-registration.ts
+// reports them, and node-health.ts keeps the node unready until they are stored.
 import { kafkaLevel, zonesLevel } from '../limits/level.ts'
 import { planNode } from '../storage/folder/plan.ts'
 import type { NodeParts } from './node-parts.ts'

@@ -41,7 +41,7 @@ export class Registrar {
   }
 
   /**
-   * Reports this node's zone and Kafka address if the metadata has others. Call it whenever metadata entries have been
+   * Reports this node's zone and Kafka address if the stored ones differ. Call it whenever metadata entries have been
    * applied, because the cluster may reach their feature levels long after the node has started.
    */
   followRecord(): void {

@@ -256,7 +256,7 @@ export class BrokerNode {
 
   // ── start ──────────────────────────────────────────────────────────────────────────────────
 
-  /** Opens the Kafka door first, because the node registers its address as soon as the NATS door is open. */
+  /** Opens the Kafka door first, because its address must be known when the NATS door opens and the node registers. */
   #open(done: (error: QuorateError | undefined, node: BrokerNode | undefined) => void): void {
     const parts = this.#parts
     const { nodeId, environment, options } = parts

@@ -21,7 +21,7 @@ const skipped = new Set(['node_modules', '.git', '.cache', '.pack', 'dist', 'pac
 export const elsewhere: readonly Row[] = [
   { lines: /^npx quorate dev --kafka$/, runBy: 'cli/test/full/process/dev.test.ts' },
   {
-    lines: /quorate (?:topic|group|user) /,
+    lines: /quorate (?:topic|group|user|produce) /,
     pages: ['docs/guides/kafka.md'],
     runBy: 'cluster-tests/test/full/process/kafka-interop.test.ts',
   },

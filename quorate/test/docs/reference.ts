@@ -279,7 +279,7 @@ export function eventNames(): Set<string> {
   const found = new Set<string>()
   const folder = join(repository, 'node/src')
   for (const path of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-    // Kafka's options look like events.
+    // The names of Kafka's topic options, such as `retention.ms`, would be mistaken for events.
     if (!path.endsWith('.ts') || path.endsWith('topic-configs.ts')) continue
     const source = readFileSync(join(folder, path), 'utf8')
     for (const [, name] of source.matchAll(/'([a-z]+\.[a-z]+(?:[_-][a-z]+)*)'/g)) {

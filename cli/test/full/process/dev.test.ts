@@ -306,7 +306,7 @@ describe('a local cluster of one node', () => {
   })
 })
 
-test('dev --kafka shows the Kafka address, on which the command in dev.json starts the node again', async () => {
+test('dev --kafka prints the Kafka address, and the restart command in dev.json keeps it', async () => {
   const dev = await bench.dev(['--nodes', '1', '--kafka', '0'])
   const { pid, command, kafka } = dev.file.nodes[0]!
   expect(kafka).toMatch(/^127\.0\.0\.1:[1-9]\d*$/)

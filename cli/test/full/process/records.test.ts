@@ -297,7 +297,7 @@ describe('topic and cluster', () => {
   })
 })
 
-test('a compacted topic says that it keeps every record, and asks before it stops doing so', async () => {
+test('topic describe says that compact keeps every record, and leaving that policy needs --yes', async () => {
   await quorate('topic create table --partitions 1 --cleanup-policy compact --delete-retention 0ms')
   const { stdout, stderr } = await quorate('topic describe table -o json')
   expect(JSON.parse(stdout)).toMatchObject({ cleanupPolicy: 'compact', deleteRetentionMs: 0 })

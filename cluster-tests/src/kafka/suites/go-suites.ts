@@ -28,7 +28,7 @@ function goSuite(name: string, binary: string): KafkaSuite {
   }
 }
 
-/** A subtest that panics takes its siblings with it, so each of those then gets a process of its own. */
+/** Runs a test. If one subtest panics, the subtests that it has interrupted run again, each in its own process. */
 async function runWithSubtests(file: string, test: string, brokers: number): Promise<TestReport> {
   const whole = await runProcess(file, test, brokers)
   if (!whole.log.includes('panic: runtime error')) return whole

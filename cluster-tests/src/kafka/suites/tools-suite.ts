@@ -189,7 +189,7 @@ async function compatibility(tools: ToolSession, { brokers, onKafka }: SuiteTarg
   const command = [
     `ClientCompatibilityTest --topic compatibility --num-cluster-nodes ${brokers}`,
     ...features.map((feature) => `--${feature}-supported true`),
-    // The tool demands a clean refusal of an unsupported feature. `cluster/acls` records this difference.
+    // If told that ACLs are unsupported, the tool checks that the request is refused. See the exception `cluster/acls`.
     `--describe-acls-supported ${onKafka} --expect-record-too-large-exception false`,
   ]
   await tools.prints('ClientCompatibilityTest', command.join(' '), /SUCCESS/)

@@ -1,5 +1,5 @@
-// Runs a part of the comparison in cluster-tests/kafka/suites, all of which the nightly workflow runs. The suites
-// have time limits of their own, such as 10 seconds for the whole of ClientCompatibilityTest.
+// Runs a part of the comparison in cluster-tests/kafka/suites. The nightly workflow runs all of it. This file runs
+// alone because the suites have short time limits, such as 10 seconds for the whole of ClientCompatibilityTest.
 import { resolve } from 'node:path'
 import { runCommand } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
@@ -17,7 +17,7 @@ test.for([
     '^TestClient(Fetch|Produce|RawProduce|Metadata|ListOffsets|OffsetCommit|DeleteOffset)',
   ],
 ] as const)(
-  '%s passes as on Kafka, but for the published exceptions: %s',
+  '%s passes as on Kafka, except for the published exceptions: %s',
   { ...needs('kafka', 'network'), timeout },
   async ([suite, pattern]) => {
     const { exitCode, stdout, stderr } = await runCommand(

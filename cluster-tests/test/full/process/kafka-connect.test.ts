@@ -48,7 +48,7 @@ function until(worker: LocalNode, what: string, condition: () => Promise<boolean
   return waitUntil(what, condition, { timeoutMs, everyMs: 500, explain })
 }
 
-/** Returns the latest offsets that a source connector has stored. After a restart, it repeats what follows them. */
+/** Returns the latest offsets that a source connector has stored. It resumes from them after a restart. */
 async function sourceOffsets<Offset>(to: Destination, topic: string, connector: string) {
   const latest = new Map<string, Offset>()
   for (const line of await readTopic(to.brokers, topic, '[%k,%s]')) {

@@ -73,32 +73,23 @@ describe('an open cluster', needs('kafka', 'kafka-clients'), () => {
   /** Returns the codecs of a topic's stored batches. A producer may silently fall back to no compression. */
   async function storedCodecs(name: string): Promise<Set<string>> {
     const oneBatchPerFetch = ['-X', 'max.partition.fetch.bytes=1']
-    const args = [
-      '-b',
-      brokers,
-      '-C',
-      '-e',
-      '-t',
-      name,
-      '-f',
-      '',
-      '-d',
-      'fetch',
-      ...oneBatchPerFetch,
-    ]
+    const debugOutputOnly = ['-f', '', '-d', 'fetch']
+    const args = ['-b', brokers, '-C', '-e', '-t', name, ...debugOutputOnly, ...oneBatchPerFetch]
     const { stderr } = await runCommand('kcat', args, { timeoutMs })
     return new Set(stderr.match(/(?<=Enqueue [1-9].* )\w+(?=\)$)/gm))
   }
 
   test('the first commands of the guide work', async () => {
     expect(await paste(cluster, guide('topic create greetings'))).toMatch(/^hello$.*readers/ms)
+    const again = await paste(cluster, guide('group reset readers'))
+    expect(again.split('\n')).toEqual(expect.arrayContaining(['hello', 'world']))
   })
 
   test.each(['gzip', 'snappy', 'lz4', 'zstd'])(
-    'native readers decode the %s of three Kafka producers',
+    'native readers decode the %s batches of three Kafka producers',
     async (codec) => {
       const records = await textTopic(codec)
-      // A batch of these values has several blocks in the framings of snappy and lz4.
+      // The values are large, so that snappy and lz4 split each batch into several blocks.
       const values = numbered('x'.repeat(9000), 30)
       await writeTopic(brokers, codec, values.slice(0, 10), ['-z', codec])
       const options = ['--compression-codec', codec, '--command-property', 'batch.size=200000']
@@ -183,7 +174,6 @@ describe('a locked cluster with TLS', needs('kafka', 'kafka-clients'), () => {
       `quorate user add ada --role admin --plan plan.json --out ada.json
       export QUORATE_CREDENTIALS=ada.json
       quorate cluster lock --force --yes
-      quorate topic create orders --partitions 3
       quorate topic create salaries --partitions 1
       ${guide('user add billing')}`,
     )

@@ -1,9 +1,10 @@
 // The clients of the releases, the command line and the HTTP API read what a real Kafka producer has written.
 
-import { PlannedCluster, quorate, runCommand } from 'quorate/laboratory'
+import { PlannedCluster, quorate } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
 import { levelOf, releases } from '../../../src/released/releases.ts'
+import { kcat } from '../../support/kafka/kcat.ts'
 import { needs } from '../../support/needs.ts'
 
 /** librdkafka compresses a batch only if that makes it smaller. */
@@ -19,20 +20,11 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
   afterAll(() => cluster?.stop())
 
   async function produce(name: string, input: string, ...flags: string[]): Promise<void> {
-    const words = [
-      '-P',
-      '-b',
-      cluster.node('n1').kafka!,
-      '-t',
-      name,
-      '-X',
-      'message.max.bytes=2000000',
-    ]
-    const { exitCode, stderr } = await runCommand('kcat', [...words, ...flags], { input })
-    expect(exitCode, stderr).toBe(0)
+    const args = ['-P', '-t', name, '-X', 'message.max.bytes=2000000', ...flags]
+    await kcat(cluster.node('n1').kafka!, args, [input])
   }
 
-  test.each(releases)('reach the client of $commit, or fail its stream', async (release) => {
+  test.each(releases)('are read by the $commit client, or cause an error', async (release) => {
     const released = await ReleasedClient.connect(release, cluster.servers)
     onTestFinished(() => released.stop())
     const cases = [

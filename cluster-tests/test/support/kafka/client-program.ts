@@ -32,7 +32,7 @@ export interface ClientTarget {
   readonly brokers: string
   /** A consumer's group has this name too. */
   readonly topic: string
-  /** Settings in the library's own terms. */
+  /** Client settings, with the names that the library uses. */
   readonly settings?: object
 }
 
@@ -77,7 +77,7 @@ export class ClientProgram {
 
   send(value: string): void {
     this.sent.push(value)
-    // kcat waits until it has read 1 KiB, and it skips empty lines.
+    // kcat sends nothing until it has read 1 KiB, so the line is padded with empty lines, which kcat skips.
     const line = this.#library === 'kcat' ? `${value}:${value}`.padEnd(1023, '\n') : value
     this.#child.stdin.write(`${line}\n`)
   }

@@ -7,7 +7,7 @@ import { ClientProgram, type KafkaLibrary } from './client-program.ts'
 /** Each broker leads two partitions, which may move to different brokers when it is killed. */
 const partitions = 6
 const sendEveryMs = 200
-/** Sending these takes 8 s, in which every library sends at least two heartbeats. */
+/** Sending this many records takes 8 s, in which every library sends at least two heartbeats. */
 const recordsAfterKill = 40
 
 export interface FailoverOutcome {
@@ -72,7 +72,7 @@ class ClientPair {
     this.#timer = setInterval(() => producer.send(`v${producer.sent.length}`), sendEveryMs)
   }
 
-  /** By default, a consumer starts at the end of a partition. It is owed only what is sent after it has begun. */
+  /** Waits until the consumer reads and commits. It starts at the end of the log, so it may miss the records until then. */
   async warmUp(): Promise<void> {
     const isReading = () => new Set(this.#consumer.received.values()).size === partitions
     await this.#until('reads all partitions', isReading)

@@ -47,7 +47,8 @@ export function GroupPage({ group, tab }: { group: string; tab: string }): VNode
         )
       }
       description={
-        isKafka && 'This is a Kafka group. Its lag counts from the offsets that it has committed.'
+        isKafka &&
+        'This is a Kafka group. Its lag is measured from the offsets that it has committed.'
       }
       actions={topics && <Actions group={group} topics={topics} />}
     >

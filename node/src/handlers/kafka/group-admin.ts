@@ -95,7 +95,10 @@ const evictMethod: PeerMethod<object, readonly string[], AtCoordinator> = {
 }
 
 function inUse(name: string): QuorateError {
-  return new QuorateError('QUORATE_GROUP_IN_USE', `${name} is a Kafka group`)
+  return new QuorateError(
+    'QUORATE_GROUP_IN_USE',
+    `the Kafka group ${name} can be reset or removed only while it is empty`,
+  )
 }
 
 /** Calls the coordinator, after waiting for one to be elected. A call that may have had an effect is not repeated. */
