@@ -64,6 +64,13 @@ export function letterTopicName(group: string): string {
   return topicPrefix + group
 }
 
+/** Translates `__dlq.<group>`, as Kafka clients spell it, to `$dlq.<group>`. Returns undefined for any other name. */
+export function deadLetterQueueOf(kafkaName: string): string | undefined {
+  if (!kafkaName.startsWith('__')) return undefined
+  const queue = `$${kafkaName.slice(2)}`
+  return isLetterTopic(queue) ? queue : undefined
+}
+
 export function isLetterTopic(name: string): boolean {
   return name.startsWith(topicPrefix) && validGroupName(name.slice(topicPrefix.length))
 }

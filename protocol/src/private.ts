@@ -121,6 +121,7 @@ export type {
   KafkaTopicReference,
   KafkaTopicRoute,
 } from './kafka-topic-operations.ts'
+export { deadLetterQueueOf } from './letter-copy.ts'
 export { maxFrameBytes, maxKafkaBatchBytes, maxStoredBatchBytes } from './limits.ts'
 export { decodeLz77, decodeLz77InSteps, isLz77Format } from './lz77/decode.ts'
 export { inFlightRecord, memberDescription } from './member-bodies.ts'

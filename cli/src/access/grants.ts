@@ -3,9 +3,9 @@
 
 import type { Client } from '@quorate/client'
 import { grantFlag, grantProblem } from '@quorate/node/access/rights'
-import { isLetterTopic } from '@quorate/protocol'
 import {
   backupGrant,
+  deadLetterQueueOf,
   type Grant,
   type GrantRight,
   grantRights,
@@ -104,8 +104,8 @@ export async function topicNotes({ admin }: Client, grants: readonly Grant[]): P
 
 /** Returns a note if `name` is how Kafka clients name a dead-letter queue, because no topic grant covers that queue. */
 export function deadLetterNote(name: string, user = 'USER'): string | undefined {
-  const queue = `$${name.slice(2)}`
-  if (!name.startsWith('__') || !isLetterTopic(queue)) return undefined
+  const queue = deadLetterQueueOf(name)
+  if (queue === undefined) return undefined
   return `a grant on ${name} does not let Kafka clients read dead letters; to see the grants that they need: quorate acl explain ${user} consume ${shellWord(queue)}`
 }
 

@@ -3,12 +3,12 @@
 import {
   type ErrorCode,
   errorByCode,
-  isLetterTopic,
   type Outcome,
   QuorateError,
   topicNameRule,
   validTopicName,
 } from '@quorate/protocol'
+import { deadLetterQueueOf } from '@quorate/protocol/private'
 
 export const kafkaErrors = {
   UNKNOWN_SERVER_ERROR: -1,
@@ -77,8 +77,7 @@ export class KafkaArgumentError extends QuorateError {
 
 /** Returns an error unless the name is a valid topic name, or has the form `__dlq.<group>` of a dead-letter queue. */
 export function invalidKafkaName(name: string): QuorateError | undefined {
-  const isQueue = name.startsWith('__') && isLetterTopic(`$${name.slice(2)}`)
-  if (isQueue || validTopicName(name)) return undefined
+  if (deadLetterQueueOf(name) || validTopicName(name)) return undefined
   const detail = `${JSON.stringify(name.slice(0, 300))}; a topic name must have ${topicNameRule}`
   return new QuorateError('QUORATE_INVALID_TOPIC', detail)
 }

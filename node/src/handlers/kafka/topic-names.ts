@@ -3,7 +3,7 @@
 // this node's copy of the metadata, which may lag.
 
 import { isLetterTopic, type QuorateError } from '@quorate/protocol'
-import type { KafkaTopicReference } from '@quorate/protocol/private'
+import { deadLetterQueueOf, type KafkaTopicReference } from '@quorate/protocol/private'
 import { invalidKafkaName } from '../../api/kafka-errors.ts'
 import type { AnyRequest } from '../../api/request.ts'
 import type { TopicMetadata } from '../../metadata/state.ts'
@@ -19,8 +19,7 @@ export function isReservedName(kafkaName: string): boolean {
 /** Returns quorate's own name for a topic, which grants and operations use, whether or not the topic exists. */
 export function nativeNameOf(context: Needs<'metadata'>, kafkaName: string): string {
   if (!isReservedName(kafkaName) || context.metadata().topicByName(kafkaName)) return kafkaName
-  const queue = `$${kafkaName.slice(2)}`
-  return isLetterTopic(queue) ? queue : kafkaName
+  return deadLetterQueueOf(kafkaName) ?? kafkaName
 }
 
 export function kafkaNameOf({ name }: Pick<TopicMetadata, 'name'>): string {
