@@ -1,7 +1,9 @@
 // The coordinator of Kafka groups with snapshots and full disks.
 
 import { expect, test } from 'vitest'
+import { kafkaErrors } from '../../../src/api/kafka-errors.ts'
 import { MixedRig } from '../../kafka/mixed-rig.ts'
+import { batchOf } from '../../node/client.ts'
 
 test('a replica that has caught up by a snapshot continues with a generation that fills an entry', () => {
   const rig = new MixedRig(3, { partitions: 32 })
@@ -47,4 +49,6 @@ test('the first group can form and commit on a full disk, so that retention can 
   expect(rig.native().produce('orders', 'value').error).toMatchObject({ code: 'QUORATE_DISK_FULL' })
   expect(rig.commit('g', [4, 5], rig.join('g'))).toBe(0)
   expect(rig.cursors('g')).toEqual([4, 5])
+  const refused = rig.kafka().produce('orders', batchOf({ values: ['value'] }))
+  expect(refused.errorCode).toBe(kafkaErrors.KAFKA_STORAGE_ERROR)
 })
