@@ -3,11 +3,11 @@
 // are waiting are served in rotation. Without this, one user could delay heartbeats until other nodes start an election.
 //
 // Work is measured, not estimated, so no operation needs a price. Simulated time stands still while code runs, so
-// nothing ever waits in a simulation.
+// a turn is never spent in a simulation.
 
 import type { Host } from '@quorate/actors'
 import type { Caller } from '../api/caller.ts'
-import { resultOf, type Task } from '../api/task.ts'
+import { resultOf, type Task, waitFor } from '../api/task.ts'
 import { invariant } from '../observe/invariants.ts'
 import type { Steps } from '../text/steps.ts'
 
@@ -96,6 +96,15 @@ export class TimeShares {
         (value) => resume({ value }),
       ),
     )
+  }
+
+  /**
+   * Works like `run` for what a task does next. One event, such as the end of a linearizable read, can resume hundreds of
+   * requests, so a task calls this before expensive work that follows a wait.
+   */
+  turnOf(payer: Payer): Task {
+    // After a synchronous `resume`, the task would continue only when `run` has stopped counting the time.
+    return waitFor((resume) => this.#host.nextTurn(() => this.run(payer, resume)))
   }
 
   #queue(account: string, work: Work): void {

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { Allowance } from '../../src/access/allowance.ts'
 import { type Payer, TimeShares } from '../../src/access/time-shares.ts'
 import type { Login } from '../../src/api/caller.ts'
+import { runTask, Signal, type Task } from '../../src/api/task.ts'
 import type { Steps } from '../../src/text/steps.ts'
 
 const loginOf = (user: string): Login => ({ user, credential: 1 })
@@ -46,6 +47,21 @@ describe('time shares', () => {
     const { shares, done, steps, drain } = createLoop()
     shares.begin(heavy, steps('heavy', 500), rethrow)
     expect(done).toHaveLength(10)
+    expect(drain()).toBe(10)
+    expect(done).toHaveLength(500)
+  })
+
+  test('tasks that one event resumes are spread over several turns', () => {
+    const { shares, done, work, drain } = createLoop()
+    const read = new Signal()
+    function* request(): Task {
+      yield* read.wait()
+      yield* shares.turnOf(heavy)
+      work('heavy', 1)()
+    }
+    const host = { monotonicMs: () => 0, after: () => {} }
+    for (let at = 0; at < 500; at++) runTask({ host, failed: rethrow }, request())
+    read.fire()
     expect(drain()).toBe(10)
     expect(done).toHaveLength(500)
   })
