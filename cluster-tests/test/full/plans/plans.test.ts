@@ -29,8 +29,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   // These seeds draw each of the six scenes, and then build on other kinds.
   'sim-backup': { plansMin: 10, plansMax: 31 },
   'sim-mistakes': { plansMin: 8, plansMax: 24 },
-  // These seeds draw each of the eight scenes, and then build on each of seven other kinds.
-  'sim-kafka': { plansMin: 16, plansMax: 49 },
+  // These seeds draw each of the eight scenes, and then build on each of nine other kinds.
+  'sim-kafka': { plansMin: 17, plansMax: 49 },
 }
 const countedMin = 500
 const zeroAcksMax = 0.01
