@@ -71,12 +71,15 @@ export class KafkaRun {
     this.#quietAtMs = this.#stage.cluster.simulation.nowMs + lateMsMax
   }
 
-  /** Checks that the clients of the healed cluster finish their work, and disconnects them. */
-  finish(): boolean {
+  /**
+   * Checks that the clients of the healed cluster finish their work, and disconnects them. If a group is stuck, it calls
+   * `unblock`, which returns true if it has started a node that the coordinator needs.
+   */
+  finish(unblock: () => boolean): boolean {
     const { cluster, plan } = this.#stage
     this.#traffic.sendLast()
     this.#traffic.awaitReaders()
-    this.#traffic.awaitGroups(0)
+    this.#traffic.awaitGroups(0, unblock)
     if (plan.latePerMille > 0)
       cluster.waitUntil(() => false, Math.max(0, this.#quietAtMs - cluster.simulation.nowMs))
     this.#traffic.awaitGroups(finalLag)

@@ -158,7 +158,7 @@ class Run {
     const held = this.#held
     const ofGroups: Phase = ['groups do not settle after healing', () => this.#settleGroups()]
     const ofTimers: Phase = ['timers do not settle after healing', () => this.#settleTimers()]
-    const ofKafka: Phase = ['Kafka clients do not finish', () => this.#kafka?.finish() ?? true]
+    const ofKafka: Phase = ['Kafka clients do not finish', () => this.#finishKafka()]
     const ofZones: Phase = ['rebalancing does not spread over the zones', () => this.#spread()]
     const phases: readonly Phase[] = [
       [
@@ -244,6 +244,13 @@ class Run {
     this.#restart(absent, ['the feature level'])
     for (const node of lost) this.#membership.bringBack(this.#cluster.node(node))
     return this.#checks.becomeHealthy(this.#membership)
+  }
+
+  /** Lets the Kafka clients finish. The absent nodes are started only if `$kafka` reports that it waits for one of them. */
+  #finishKafka(): boolean {
+    const { kafka } = this.#cluster
+    const isWaiting = () => [...this.#waiting()].some((shard) => kafka.isCoordinatorShard(shard))
+    return this.#kafka?.finish(() => isWaiting() && this.#callBack(() => true, 0)) ?? true
   }
 
   #settleTimers(): boolean {

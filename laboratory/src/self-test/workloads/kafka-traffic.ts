@@ -103,10 +103,13 @@ export class KafkaTraffic {
     this.#awaitFinished(() => this.#unread())
   }
 
-  /** Waits until the groups have committed all but `commitLag` records of each partition, and their lag shows that. */
-  awaitGroups(commitLag: number): void {
+  /**
+   * Waits until the groups have committed all but `commitLag` records of each partition, and their lag shows that. At the
+   * time limit it calls `unblock`, and waits once more if that returns true.
+   */
+  awaitGroups(commitLag: number, unblock?: () => boolean): void {
     for (const group of this.groups) group.commitLag = commitLag
-    for (const group of this.groups) this.#awaitFinished(() => this.#uncommitted(group))
+    for (const group of this.groups) this.#awaitFinished(() => this.#uncommitted(group), unblock)
   }
 
   /** Disconnects all clients. The members do not leave their groups. */
@@ -226,21 +229,22 @@ export class KafkaTraffic {
   }
 
   /** Polls `search` until it finds no unfinished work. At the time limit, its last result becomes a violation. */
-  #awaitFinished(search: () => Task<string | undefined>): void {
+  #awaitFinished(search: () => Task<string | undefined>, unblock?: () => boolean): void {
     let open: string | undefined = 'the auditor gets no answer'
     function* poll(): Task {
       for (open = yield* search(); open !== undefined; open = yield* search()) yield* sleep(pollMs)
     }
-    this.#await(poll(), () => open)
+    this.#await(poll(), () => open, unblock)
   }
 
-  #await(task: Task<unknown>, failure: () => string | undefined): void {
+  #await(task: Task<unknown>, failure: () => string | undefined, unblock?: () => boolean): void {
     const { cluster } = this.#stage
     let isDone = false
     this.#auditor.run(task, () => {
       isDone = true
     })
-    if (!cluster.waitUntil(() => isDone, finishMs) && !cluster.violated)
-      cluster.alarms.push(`Kafka clients do not finish: ${failure()}`)
+    const wait = () => cluster.waitUntil(() => isDone, finishMs) || cluster.violated
+    if (wait() || (unblock?.() === true && wait())) return
+    cluster.alarms.push(`Kafka clients do not finish: ${failure()}`)
   }
 }

@@ -2,6 +2,8 @@
 // these ids, so that they can ignore the cursors that mirror committed offsets.
 import type { Witness } from '@quorate/node/assembly/node-environment'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
+import { kafkaTopicOf } from '@quorate/node/metadata/kafka-groups'
+import { shardKey } from '@quorate/node/storage/log/log-entry'
 
 export class KafkaWitness {
   /** The context of each node's latest process. */
@@ -24,6 +26,14 @@ export class KafkaWitness {
   isKafkaGroup(groupId: number): boolean {
     this.#learnGroups()
     return this.#groupIds.has(groupId)
+  }
+
+  /** Returns true if `key` is the shard key of `$kafka`. */
+  isCoordinatorShard(key: string): boolean {
+    return [...this.#nodes.values()].some((context) => {
+      const topic = kafkaTopicOf(context.metadata().state)
+      return topic !== undefined && shardKey({ topicId: topic.id, partition: 0 }) === key
+    })
   }
 
   #learnGroups(): void {
