@@ -75,6 +75,8 @@ export const kafkaRecordOperations = {
       readonly partitions: readonly KafkaFetch[]
       readonly maxBytes: number
       readonly waitMs: number
+      /** Provides the memory for reads from the disk. Nothing but the reply may keep a reference to it. */
+      readonly allocate: (byteLength: number) => Uint8Array
     },
     KafkaFetched
   >('Reads record batches from several partitions, with a long poll.', 'safe'),

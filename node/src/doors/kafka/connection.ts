@@ -45,6 +45,8 @@ export class KafkaConnection implements LinkHandlers {
   #closeByMs = Infinity
   /** This connection's part of the context's `unsentBytes`. */
   #unsentBytes = 0
+  /** The latest large response, whose buffers are reused once the link has sent it. */
+  #largeResponse: Chunks | undefined
   /** True while `#startRequests` runs or is scheduled. */
   #isStarting = false
   #isPaused = false
@@ -99,6 +101,10 @@ export class KafkaConnection implements LinkHandlers {
 
   drained(): void {
     this.#countUnsent()
+    if (this.#largeResponse && this.#state === 'open' && this.#unsentBytes === 0) {
+      this.#context.fetchBuffers.recycle(this.#largeResponse)
+      this.#largeResponse = undefined
+    }
     this.#proceed()
   }
 
@@ -267,6 +273,7 @@ export class KafkaConnection implements LinkHandlers {
     if (unsentBytes >= limits.responseBytesMax && frame.byteLength > limits.backlogBytesMax)
       this.drop({ reason: 'responses-full' })
     else this.#link.write(frame)
+    if (frame.byteLength > limits.smallFrameBytes) this.#largeResponse = frame
     this.#countUnsent()
   }
 

@@ -11,6 +11,7 @@ import type { EventLog } from '../../observe/log.ts'
 import type { KafkaAdapters } from './apis/context.ts'
 import type { FrameBudget } from './budget.ts'
 import type { KafkaRequestCounts } from './door-metrics.ts'
+import type { FetchBuffers } from './fetch-buffers.ts'
 import type { KafkaDoorLimits } from './limits.ts'
 
 /** What the Kafka door needs from its node. */
@@ -32,6 +33,7 @@ export interface KafkaDoorServices {
 export interface KafkaDoorContext extends KafkaDoorServices {
   readonly limits: KafkaDoorLimits
   readonly budget: FrameBudget
+  readonly fetchBuffers: FetchBuffers
   readonly requestCounts: KafkaRequestCounts
   /** The connections that have yet to log in to a locked node. Each item is a function that closes its connection. */
   readonly strangers: FairQueue<() => void>

@@ -15,6 +15,7 @@ import { FrameBudget } from './budget.ts'
 import { KafkaConnection } from './connection.ts'
 import type { CloseCause, KafkaDoorContext, KafkaDoorServices } from './door-context.ts'
 import { KafkaRequestCounts } from './door-metrics.ts'
+import { FetchBuffers } from './fetch-buffers.ts'
 import { defaultKafkaDoorLimits, type KafkaDoorLimits } from './limits.ts'
 
 export interface KafkaDoorOptions {
@@ -52,6 +53,7 @@ export class KafkaDoor {
       limits,
       strangers,
       budget: new FrameBudget(limits),
+      fetchBuffers: new FetchBuffers(),
       requestCounts: this.requestCounts,
       unsentBytes: 0,
       isOverfull: () => this.#connections.size - strangers.size > limits.connectionsMax,

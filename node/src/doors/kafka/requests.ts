@@ -158,9 +158,16 @@ export class KafkaRequests {
     { version }: RequestStart,
     request: KafkaRequest<Api>,
   ): Task<KafkaResponse<Api>> {
-    const { adapters, dispatch } = this.#context
+    const { adapters, dispatch, fetchBuffers } = this.#context
     return adapters[api](
-      { caller: this.#caller, dispatch, version, clientId: this.clientId, dismiss: this.#dismiss },
+      {
+        caller: this.#caller,
+        dispatch,
+        fetchBuffers,
+        version,
+        clientId: this.clientId,
+        dismiss: this.#dismiss,
+      },
       request,
     )
   }

@@ -44,7 +44,7 @@ function* handleFetch(context: PartitionsContext, request: Request): ReplyTask<'
   for (const source of sources) {
     if (typeof source === 'number') results.push(failed(source))
     else {
-      const fetched = yield* read(source, room)
+      const fetched = yield* read(request, source, room)
       // The rights that a dead-letter queue needs depend on its records, which may have arrived during this request.
       const mayRead = isAllowed(context, request.caller, onTopic('consume', source.topic.name))
       results.push(mayRead ? fetched : { ...fetched, records: emptyChunks })
@@ -114,12 +114,13 @@ function* untilChange(client: Caller, sources: readonly (Source | number)[], wai
  * size, so that a consumer always makes progress.
  */
 function* read(
+  request: Request,
   { log, offset, maxBytes }: Source,
   room: { bytes: number; isEmpty: boolean },
 ): Task<KafkaFetched> {
   const bytesMax = Math.min(maxBytes, room.bytes)
   const isWanted = offset < log.endOffset && (bytesMax > 0 || room.isEmpty)
-  const batches = isWanted ? yield* readBatches(log, offset, bytesMax) : []
+  const batches = isWanted ? yield* readBatches(log, offset, bytesMax, request.body.allocate) : []
   if (typeof batches === 'number') return failed(batches)
   const pieces: Uint8Array[] = []
   let byteLength = 0

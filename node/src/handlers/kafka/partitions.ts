@@ -81,15 +81,21 @@ export function readBatches(
   log: LogBrowser,
   offset: number,
   bytes: number,
+  allocate?: (byteLength: number) => Uint8Array,
 ): Task<StoredBatch[] | number> {
   return waitFor((resume) =>
-    log.read(offset, Math.max(1, bytes), (error, batches) => {
-      if (error === undefined) resume(batches)
-      // Retention has deleted the records while they were being read.
-      else if (offset < log.startOffset) resume(kafkaErrors.OFFSET_OUT_OF_RANGE)
-      else if (error.code === 'QUORATE_NOT_LEADER') resume(kafkaErrors.NOT_LEADER_OR_FOLLOWER)
-      else resume(kafkaErrors.KAFKA_STORAGE_ERROR)
-    }),
+    log.read(
+      offset,
+      Math.max(1, bytes),
+      (error, batches) => {
+        if (error === undefined) resume(batches)
+        // Retention has deleted the records while they were being read.
+        else if (offset < log.startOffset) resume(kafkaErrors.OFFSET_OUT_OF_RANGE)
+        else if (error.code === 'QUORATE_NOT_LEADER') resume(kafkaErrors.NOT_LEADER_OR_FOLLOWER)
+        else resume(kafkaErrors.KAFKA_STORAGE_ERROR)
+      },
+      allocate,
+    ),
   )
 }
 

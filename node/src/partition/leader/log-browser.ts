@@ -4,8 +4,8 @@
 import type { QuorateError } from '@quorate/protocol'
 import type { OffsetGaps } from '@quorate/protocol/private'
 import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
-import { EntryType } from '../../storage/log/log-entry.ts'
-import type { TimeRange } from '../../storage/log/log-view.ts'
+import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
+import type { ReadLimit, TimeRange } from '../../storage/log/log-view.ts'
 import type { LeaderContext } from './leader-service.ts'
 import { findPosition, type OffsetsAnswer, readEntries } from './log-reads.ts'
 
@@ -53,8 +53,9 @@ export class LogBrowser {
     offset: number,
     bytes: number,
     done: (error: QuorateError | undefined, batches: StoredBatch[]) => void,
+    allocate?: ReadLimit['allocate'],
   ): void {
-    readEntries(this.#leadership, offset, bytes, (error, entries) => {
+    const split = (error: QuorateError | undefined, entries: readonly LogEntry[]): void => {
       const batches: StoredBatch[] = []
       for (const entry of entries) {
         // A records entry is one batch and knows its offsets, so its header need not be parsed.
@@ -64,6 +65,7 @@ export class LogBrowser {
           if (nextOffset > offset) batches.push({ baseOffset, nextOffset, payload, appendTimeMs })
       }
       done(error, batches)
-    })
+    }
+    readEntries(this.#leadership, offset, bytes, split, allocate)
   }
 }

@@ -15,6 +15,7 @@ import { gapText, type OffsetGap } from '@quorate/protocol/private'
 import type { RaftHost } from '../../replication/raft-host.ts'
 import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
+import type { ReadLimit } from '../../storage/log/log-view.ts'
 import { RepairableDamage } from '../../storage/shard-log/read-damage.ts'
 import { firstThat } from '../tables/first-that.ts'
 import { boundedRecord } from './batch-decoder.ts'
@@ -76,18 +77,23 @@ export function readEntries(
   offset: number,
   bytes: number,
   done: (error: QuorateError | undefined, entries: readonly LogEntry[]) => void,
+  allocate?: ReadLimit['allocate'],
 ): void {
   const gap = machine.gaps.at(offset)
   if (gap !== undefined) {
     runLater(() => done(inGap(host.shard.partition, offset, gap), []))
     return
   }
-  host.log.read({ offset }, { index: host.applied, bytes }, (error, _previous, entries) => {
-    runLater(() => {
-      if (error !== undefined) done(new QuorateError(readFailure(error, host), error.message), [])
-      else done(entries.length === 0 ? outOfRange(offset) : undefined, entries)
-    })
-  })
+  host.log.read(
+    { offset },
+    { index: host.applied, bytes, allocate },
+    (error, _previous, entries) => {
+      runLater(() => {
+        if (error !== undefined) done(new QuorateError(readFailure(error, host), error.message), [])
+        else done(entries.length === 0 ? outOfRange(offset) : undefined, entries)
+      })
+    },
+  )
 }
 
 function outOfRange(offset: number): QuorateError {

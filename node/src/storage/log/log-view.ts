@@ -23,6 +23,8 @@ export interface ReadLimit {
   readonly index: number
   /** The maximum number of bytes to read. The first entry is returned even if it is larger. */
   readonly bytes: number
+  /** Provides the memory for reading a segment. Only the returned entries refer to it, so the caller may reuse it later. */
+  readonly allocate?: ((byteLength: number) => Uint8Array) | undefined
 }
 
 /** The callback of a log read. `previous` is the index, term and chain hash of the entry before `entries[0]`. */

@@ -294,7 +294,7 @@ export class LogReader {
       // End a small read at the device's block boundary, because the next block may be the bad one.
       const pieceEnd = pieceBytes - (pieceBytes === carefulPieceBytes ? position % pieceBytes : 0)
       const length = Math.min(wished, pieceEnd)
-      const into = allocate(Math.min(length, scan.end - position))
+      const into = (scan.limit.allocate ?? allocate)(Math.min(length, scan.end - position))
       this.#gate.run((release) => {
         file.read(into, position, (error, read) => {
           release()
@@ -446,7 +446,7 @@ function scanOf(
     end: sizeBytes,
     previous,
     wanted,
-    limit: { index, bytes: limit.bytes },
+    limit: { index, bytes: limit.bytes, allocate: limit.allocate },
     stopped: (next) => bookmarks.add(next),
   }
 }

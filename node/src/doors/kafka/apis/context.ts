@@ -7,6 +7,7 @@ import type { Caller } from '../../../api/caller.ts'
 import { invalidKafkaName } from '../../../api/kafka-errors.ts'
 import type { CallResult, Dispatch } from '../../../api/request.ts'
 import { all, sleep, type Task, waitFor } from '../../../api/task.ts'
+import type { FetchBuffers } from '../fetch-buffers.ts'
 import type { ApiName, KafkaRequest, KafkaResponse } from '../wire/messages.ts'
 
 /** What an adapter knows about a request besides its body. */
@@ -14,6 +15,7 @@ export interface KafkaExchange {
   /** The client's connection. It is the same object for all requests of that connection. */
   readonly caller: Caller
   readonly dispatch: Dispatch
+  readonly fetchBuffers: FetchBuffers
   readonly version: number
   readonly clientId: string
   /** Closes the connection after the response, which makes the client turn to another broker. */
