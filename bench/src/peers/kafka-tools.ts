@@ -36,9 +36,10 @@ export async function kafkaTools(options: KafkaToolsOptions): Promise<BenchmarkR
   const payloadFile = join(options.dataFolder, 'payload')
   writeFileSync(payloadFile, recordValue)
   using tools = new ToolRunner()
-  const systems = await takeTurns(compared, options, async (topic, pids) => {
+  const systems = await takeTurns(compared, options, async (topic, pids, isWarmUp) => {
     const run = { tools, topic, pids, records: options.records }
     const produced = await produce(run, payloadFile)
+    if (isWarmUp) await consumeInSmallFetches(run)
     await untilQuiet(pids, 2)
     return { ...produced, ...(await consume(run)) }
   })
@@ -77,6 +78,12 @@ async function consume(run: Run): Promise<Figures> {
   }
   const consumed = groups * records
   return { toolConsumed: consumed / seconds, cpuPerConsumed: (1e6 * cpu()) / consumed }
+}
+
+/** A measured run sends each server only a few dozen fetches, which are too few for its compiler to optimize them. */
+async function consumeInSmallFetches(run: Run): Promise<void> {
+  const words = [...commonArguments(run), '--group', randomUUID(), '--fetch-size', '32768']
+  fetchSeconds(await run.tools.run('ConsumerPerformance', words), run.records)
 }
 
 function commonArguments({ topic, records }: Run): string[] {

@@ -93,14 +93,16 @@ export async function compare(
 export async function takeTurns(
   compared: readonly System[],
   options: PeersOptions,
-  work: (topic: BenchmarkTopic, pids: number[]) => Promise<Figures>,
+  work: (topic: BenchmarkTopic, pids: number[], isWarmUp?: boolean) => Promise<Figures>,
 ): Promise<SystemResult[]> {
   const { rounds, seconds, warmUpSeconds } = options
   const entrants = compared.map((system) => newEntrant(system, options))
   const repeatUntilWarm = async (entrant: Entrant): Promise<void> => {
     const startedMs = performance.now()
     for (let lowest = Number.POSITIVE_INFINITY; ; ) {
-      const { cpuPerRecord = 0 } = await withTopic(entrant, work)
+      const { cpuPerRecord = 0 } = await withTopic(entrant, (topic, pids) =>
+        work(topic, pids, true),
+      )
       progress(`warm-up, ${entrant.system.name}: cpuPerRecord ${figureText(cpuPerRecord)}`)
       const secondsMax = cpuPerRecord < 0.95 * lowest ? 3 * warmUpSeconds : warmUpSeconds
       if (performance.now() - startedMs >= 1000 * secondsMax) return
