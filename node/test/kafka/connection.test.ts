@@ -211,6 +211,23 @@ describe('memory', () => {
     expect([rig.started.length, rig.door.context.unsentBytes]).toEqual([2, 0])
   })
 
+  test('of a large fetch is reused only after its response has been sent', () => {
+    const rig = new DoorRig()
+    const fetchWithoutReading = () => {
+      const link = rig.connect().send(fetchFrame(0))
+      link.stuck = true
+      rig.answer(rig.started.length - 1, 600_000)
+      rig.pass(2000)
+      return { link, buffer: link.pieces.find(({ length }) => length === 600_000)!.buffer }
+    }
+    const [first, second] = [fetchWithoutReading(), fetchWithoutReading()]
+    first.link.backlogBytes = 0
+    first.link.handlers.drained?.()
+    const all = [first, second, fetchWithoutReading(), fetchWithoutReading()]
+    const buffers = all.map(({ buffer }) => buffer)
+    expect(buffers.map((buffer) => buffers.indexOf(buffer))).toEqual([0, 1, 0, 3])
+  })
+
   test('for responses has a limit, at which clients that do not read are closed', () => {
     const rig = new DoorRig('open', { responseBytesMax: 150_000 })
     for (const position of range(3)) {

@@ -59,7 +59,7 @@ export class DoorRig {
             return { responses: [{ name: 'orders', partitionResponses }] }
           },
           *Fetch(exchange) {
-            const records = chunksOf(new Uint8Array(yield* held(exchange)))
+            const records = chunksOf(exchange.fetchBuffers.allocate(yield* held(exchange)).fill(0))
             const partitions = [{ partitionIndex: 0, errorCode: 0, highWatermark: 0, records }]
             return { responses: [{ topic: 'orders', partitions }] }
           },

@@ -115,6 +115,15 @@ describe('an open cluster', needs('kafka', 'kafka-clients'), () => {
     },
   )
 
+  test('concurrent consumers each get every record of a backlog that exceeds the cache', async () => {
+    const records = await textTopic('backlog')
+    const keys = numbered('key', 600)
+    await using producer = client.producer({ compression: 'none' })
+    for (const key of keys) await producer.send(records, key.padEnd(100_000, key), { key })
+    const consumers = Array.from({ length: 4 }, () => readTopic(brokers, 'backlog', '%k'))
+    expect(await Promise.all(consumers)).toEqual(consumers.map(() => keys))
+  })
+
   // Guarantee 17.
   test('kcat reads native records with their keys, headers and timestamps', async () => {
     const records = await textTopic('native')
