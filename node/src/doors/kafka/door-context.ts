@@ -9,9 +9,9 @@ import type { TaskHost } from '../../api/task.ts'
 import type { Certificate } from '../../mesh/network.ts'
 import type { EventLog } from '../../observe/log.ts'
 import type { KafkaAdapters } from './apis/context.ts'
+import type { FetchBuffers } from './apis/fetch-buffers.ts'
 import type { FrameBudget } from './budget.ts'
 import type { KafkaRequestCounts } from './door-metrics.ts'
-import type { FetchBuffers } from './fetch-buffers.ts'
 import type { KafkaDoorLimits } from './limits.ts'
 
 /** What the Kafka door needs from its node. */

@@ -7,8 +7,8 @@ import type { Caller } from '../../../api/caller.ts'
 import { invalidKafkaName } from '../../../api/kafka-errors.ts'
 import type { CallResult, Dispatch } from '../../../api/request.ts'
 import { all, sleep, type Task, waitFor } from '../../../api/task.ts'
-import type { FetchBuffers } from '../fetch-buffers.ts'
 import type { ApiName, KafkaRequest, KafkaResponse } from '../wire/messages.ts'
+import type { FetchBuffers } from './fetch-buffers.ts'
 
 /** What an adapter knows about a request besides its body. */
 export interface KafkaExchange {
