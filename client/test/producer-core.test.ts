@@ -1,7 +1,7 @@
 import { decodeWriteRequest, joinChunks, readBatchHeader } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import type { FakeTopic } from './support/fake-cluster.ts'
-import type { FakeRequest } from './support/fake-node.ts'
+import { type FakeRequest, failure } from './support/fake-node.ts'
 import { refusal } from './support/refusal.ts'
 import { bytesOf, Sender, textOf, World } from './support/world.ts'
 
@@ -287,6 +287,32 @@ describe('leaders', () => {
     world.until(() => client.openLinks.length === 2 && !client.openLinks.includes(second), 2_000)
     expect(client.openLinks).toHaveLength(2)
   })
+
+  test.each(['know no leader', 'refuse a route', 'refuse a producer id'])(
+    'another of five nodes is asked if both connected nodes %s',
+    (problem) => {
+      const { world, topic, client, cluster } = setUp({ nodes: 5 })
+      const sender = new Sender(world, client)
+      sender.send('orders', 'before')
+      world.until(() => sender.settled && client.openLinks.length === 2)
+      const majority = cluster.nodes.filter(({ address }) => !client.openLinks.includes(address))
+      const known = majority.map(({ id }) => id)
+      const refused = { 'refuse a route': 'route', 'refuse a producer id': 'producer' }[problem]
+      cluster.interfere = ({ node, verb }) =>
+        verb === refused && !majority.includes(node)
+          ? { reply: failure('QUORATE_NO_LEADER') }
+          : undefined
+      if (refused !== 'producer') {
+        cluster.moveLeader(topic, 0, undefined)
+        cluster.moveLeader(topic, 0, known[0], { known })
+      }
+      const next = refused === 'producer' ? new Sender(world, client) : sender
+      next.send('orders', 'after')
+      world.until(() => next.settled, 5_000)
+      expect(texts(topic)).toEqual(['before', 'after'])
+      expect(client.openLinks.length).toBeGreaterThan(2)
+    },
+  )
 
   test('a link that brings nothing for seconds is closed and opened again', () => {
     const { world, topic, client, cluster } = setUp({ nodes: 1 })

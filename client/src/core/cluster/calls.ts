@@ -228,6 +228,7 @@ export class Calls {
 
   #again(call: Call, address: string): void {
     call.avoid = address
+    this.#connections.reachFurther()
     call.timer = this.environment.host.setTimer(() => {
       call.timer = undefined
       this.#attempt(call)

@@ -132,6 +132,22 @@ export class Connections {
     if (peer.state === 'closed') this.#open(peer)
   }
 
+  /**
+   * Opens a link to one more node, unless a majority of the known nodes is connected. Call it when a node could not help,
+   * because all connected nodes may be on the minority side of a network partition.
+   */
+  reachFurther(): void {
+    const known = [...new Set(this.#nodes.values())]
+    const open = known.filter((address) => this.isOpen(address)).length
+    // In a small cluster, the links that `#keepEnough` opens are a majority already.
+    if (2 * Math.max(open, this.#environment.limits.keptLinks) > known.length) return
+    const others = known.filter(
+      (address) => (this.#peers.get(address)?.state ?? 'closed') === 'closed',
+    )
+    if (others.length === 0) return
+    this.keep(others[this.#environment.random.integer('client/further-node', others.length)]!)
+  }
+
   /** Describes why no link to the address has ever opened. Returns undefined if one has, or if none was tried. */
   neverReached(address: string): string | undefined {
     const peer = this.#peers.get(address)

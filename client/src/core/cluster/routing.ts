@@ -212,6 +212,7 @@ export class RouteTable {
 
   #replied(entry: Entry, body: unknown): void {
     if (!isRoute(body) || body.topicId < (entry.route?.topicId ?? 0)) {
+      this.#connections.reachFurther()
       this.#listener.routeMissed(entry.topic)
       return
     }
@@ -227,6 +228,8 @@ export class RouteTable {
       const address = leader === undefined ? undefined : this.#connections.addressOf(leader)
       this.hint(topicId, partition, { term, ...(address === undefined ? {} : { address }) })
     }
+    if (entry.route!.leaders.some(({ address }) => address === undefined))
+      this.#connections.reachFurther()
     this.#listener.routeRead(entry.route!)
   }
 
