@@ -6,6 +6,7 @@ import { planRestore } from '@quorate/backup/restore/restore-plan'
 import { type ClusterOrigin, SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { dataFolder } from '../../simulator/cluster/simulated-node.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
+import { tickWalFileBytes } from '../../simulator/plan/plan-timers.ts'
 import { type BackupImage, imageOf, recordsIn } from '../checkers/backup-image.ts'
 import { checkRestore, type ObservedRestore, unfinishedWork } from '../checkers/restore-rules.ts'
 import { BackupMachine } from '../workloads/backup-machine.ts'
@@ -28,8 +29,6 @@ const downMs = 300
 const retentionMs = 11_000
 /** A backup that is older than this could expire, so its cluster runs for at least `retentionMs`. */
 const oldMs = 86_400_000
-/** The overdue ticks of a schedule make entries that are larger than the WAL files of most fault plans. */
-const tickWalFileBytes = 2 * 1024 * 1024
 
 /** Returns the new cluster after its run. Its `violations` include those of the restore. */
 export function runRestored(old: SimulatedCluster, order: RestoreOrder): SimulatedCluster {

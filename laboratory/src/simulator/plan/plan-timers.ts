@@ -35,3 +35,6 @@ export const tameTimers: PlanTimers = {
   timeoutMs: 1_500,
   valueBytes: 32,
 }
+
+/** The size of a WAL file where a schedule can have many overdue ticks. Their entries exceed the files of most fault plans. */
+export const tickWalFileBytes: number = 2 * 1024 * 1024
