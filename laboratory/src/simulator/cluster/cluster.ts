@@ -41,6 +41,8 @@ export type Trace = (atMs: number, event: string, fields: object) => void
 
 /** The fields of a log event in which a node reports damaged data. */
 export interface DamageEvent {
+  readonly atMs?: number
+  readonly detail?: string
   readonly group?: string
   readonly file?: string
   readonly firstIndex?: number
@@ -393,7 +395,8 @@ export class SimulatedCluster implements Aim {
       this.recoveries[event as keyof typeof this.recoveries] += 1
     }
     if (event === 'replica.tail-known') this.tailKnown?.(node, (fields as { group: string }).group)
-    if (event === 'storage.damaged') this.damageEvents.push(fields)
+    if (event === 'storage.damaged')
+      this.damageEvents.push({ atMs: this.simulation.nowMs, ...fields })
     if (event === 'replica.waits-for') {
       const wait = fields as Omit<ShardWait, 'atMs'>
       this.waits.push({ atMs: this.simulation.nowMs, ...wait })
