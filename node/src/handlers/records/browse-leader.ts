@@ -179,8 +179,7 @@ class Merge {
 
   /** Waits for a later turn, so that the merge never runs inside a partition's actor. */
   *#pause(): Task {
-    const { host, shares } = this.#context
-    yield* waitFor((resume) => host.after(0, () => shares.run(allPages, resume)))
+    yield* this.#context.shares.turnOf(allPages)
     this.#pauseAtBytes = this.#walk.workBytes + turnBytes
   }
 
