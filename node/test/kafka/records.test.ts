@@ -1,8 +1,16 @@
 // Produce, Fetch, ListOffsets and OffsetForLeaderEpoch on simulated nodes.
 import { simulatedEpochMs } from '@quorate/actors/testing'
-import { type Compression, chunksOf, emptyChunks, encodeBatch, joinChunks } from '@quorate/protocol'
+import {
+  type Compression,
+  chunksOf,
+  decodeBatch,
+  emptyChunks,
+  encodeBatch,
+  joinChunks,
+} from '@quorate/protocol'
 import { afterEach, describe, expect, test } from 'vitest'
 import { restore, salvageAll } from '../../../backup/test/restore-rig.ts'
+import { ConnectedCaller } from '../../src/api/caller.ts'
 import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
 import { limits } from '../../src/limits/limits.ts'
 import { batchOf } from '../node/client.ts'
@@ -221,6 +229,42 @@ describe('Fetch', () => {
       { errorCode: 0, highWatermark: 2, lastStableOffset: 2, logStartOffset: 0 },
       { errorCode: errors.OFFSET_OUT_OF_RANGE },
     ])
+  })
+
+  test('a small response does not keep a large read of the log in memory', () => {
+    const { kafka } = start(1, { segmentBytes: 2 ** 20 })
+    for (let count = 0; count < 300; count += 1)
+      kafka.produce('t', batchOf({ values: ['x'.repeat(8000)] }))
+    cluster.pass(60_000)
+    cluster.crash('n1', 'power')
+    cluster.start('n1')
+    cluster.untilReady()
+    cluster.pass(2000)
+    const reads: number[] = []
+    const allocate = (byteLength: number) => {
+      reads.push(byteLength)
+      return new Uint8Array(byteLength)
+    }
+    const partitions = [{ topic: { name: 't' }, partition: 0, offset: 0, maxBytes: 1 }]
+    let records = emptyChunks
+    cluster.node('n1').broker!.api.dispatch({
+      verb: 'kafka-fetch',
+      topic: '',
+      group: '',
+      caller: new ConnectedCaller('kafka', 1, 'test'),
+      body: { partitions, maxBytes: 1, waitMs: 0, allocate },
+      isForwarded: false,
+      deadlineMs: undefined,
+      hasShortTimeout: false,
+      respond: ([fetched]) => {
+        records = fetched!.records
+      },
+      fail: (error) => expect.fail(error.message),
+    })
+    cluster.until('the fetch is answered', () => records.byteLength > 0)
+    expect(Math.max(...reads)).toBeGreaterThan(10 * records.byteLength)
+    expect(records.pieces.map(({ buffer }) => buffer.byteLength)).toEqual([records.byteLength])
+    expect(decodeBatch(records)).toMatchObject([{ offset: 0 }])
   })
 
   test('the first record in any partition ends the wait at all of them', () => {

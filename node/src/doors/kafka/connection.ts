@@ -40,7 +40,7 @@ export class KafkaConnection implements LinkHandlers {
   readonly #displace = (): void => this.drop({ reason: 'login-crowded' })
   #state: State = 'silent'
   #upgrade: TlsUpgrade | undefined
-  /** The time at which the latest request ended. Until then, it is the time at which the link was accepted. */
+  /** The time at which the latest request ended, or at which the link was accepted if no request has ended yet. */
   #activeMs: number
   #closeByMs = Infinity
   /** This connection's part of the context's `unsentBytes`. */

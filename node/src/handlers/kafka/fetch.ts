@@ -120,7 +120,12 @@ function* read(
 ): Task<KafkaFetched> {
   const bytesMax = Math.min(maxBytes, room.bytes)
   const isWanted = offset < log.endOffset && (bytesMax > 0 || room.isEmpty)
-  const batches = isWanted ? yield* readBatches(log, offset, bytesMax, request.body.allocate) : []
+  let readBytes = 0
+  const allocate = (byteLength: number): Uint8Array => {
+    readBytes += byteLength
+    return request.body.allocate(byteLength)
+  }
+  const batches = isWanted ? yield* readBatches(log, offset, bytesMax, allocate) : []
   if (typeof batches === 'number') return failed(batches)
   const pieces: Uint8Array[] = []
   let byteLength = 0
@@ -135,11 +140,16 @@ function* read(
   // If a gap ends the log, its start is reported. Consumers that read to the end could never reach the gap's end.
   const highWatermark = log.gaps.before(log.endOffset)
   const logStartOffset = Math.min(log.startOffset, highWatermark)
+  // The door limits its memory by the size of the unsent responses, so a response must not refer to a much larger buffer.
+  const isCopied = byteLength > 0 && readBytes > 2 * byteLength
   return {
     errorCode: kafkaErrors.NONE,
     highWatermark,
     logStartOffset,
-    records: { pieces, byteLength },
+    records: {
+      pieces: isCopied ? pieces.map((piece) => new Uint8Array(piece)) : pieces,
+      byteLength,
+    },
   }
 }
 
