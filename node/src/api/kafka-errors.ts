@@ -116,9 +116,9 @@ const translations: KafkaTranslations = {
 }
 
 /**
- * Returns the Kafka error code for a failed request about a topic. `overrides` has the translations that differ for
- * one API. Any other error whose outcome is unknown becomes REQUEST_TIMED_OUT, because clients take the remaining codes
- * to mean that nothing was stored.
+ * Returns the Kafka error code for a failed request about a topic. `overrides` has the translations that are specific
+ * to one API, and takes precedence. Otherwise, a request that may have taken effect gets REQUEST_TIMED_OUT, because
+ * clients take the other codes to mean that nothing was stored.
  */
 export function kafkaErrorOf(
   {

@@ -3,7 +3,9 @@
 import { kafkaErrors } from '../../api/kafka-errors.ts'
 import { type ApiName, apiNames, type KafkaResponse, messages } from './wire/messages.ts'
 
-/** The names of the other APIs that Kafka's clients and tools use, by their keys. */
+/**
+ * The names of the APIs that Kafka's clients use but quorate does not serve, by API key. Logs and metrics show them.
+ */
 export const unservedApis: Readonly<Record<number, string>> = {
   24: 'AddPartitionsToTxn',
   25: 'AddOffsetsToTxn',
@@ -50,6 +52,7 @@ export const versionRefusal: KafkaResponse<'ApiVersions'> = {
 
 function rangeOf(api: ApiName): { apiKey: number; minVersion: number; maxVersion: number } {
   const { key, versions } = messages[api]
-  // librdkafka before 2.12 compresses only if Produce is advertised from version 0, although it never uses that version.
+  // Advertise Produce from version 0, although versions 0 to 2 are not served. librdkafka before 2.12 compresses only
+  // if version 0 is advertised, but never uses that version.
   return { apiKey: key, minVersion: api === 'Produce' ? 0 : versions.min, maxVersion: versions.max }
 }

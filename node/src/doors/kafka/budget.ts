@@ -5,10 +5,12 @@
 import { invariant } from '../../observe/invariants.ts'
 import type { KafkaDoorLimits } from './limits.ts'
 
-/** The memory of one frame. The budget recognizes a reservation by the identity of this object. */
+/**
+ * The memory that one frame needs. Pass the same object to `release`, because reservations are compared by identity.
+ */
 export interface ByteReservation {
   readonly bytes: number
-  /** The user who sends the frame. Clients without a login cannot be told apart, so only the total limits them. */
+  /** The user who sends the frame. It is undefined for an anonymous client, to which no per-user limit applies. */
   readonly user: string | undefined
 }
 
@@ -36,7 +38,10 @@ export class FrameBudget {
     this.#total.charge(reservation)
   }
 
-  /** Waits for room in the user's pool and then in the total. It may call `granted` before it returns. */
+  /**
+   * Reserves the bytes in the user's pool and then in the node's pool, waiting for room in each. Then it calls
+   * `granted`, possibly synchronously.
+   */
   reserve(reservation: ByteReservation, granted: () => void): void {
     const { user } = reservation
     const pool = this.#byUser.get(user) ?? new BytePool(user ? this.#userBytesMax : Infinity)

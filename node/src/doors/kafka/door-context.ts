@@ -35,7 +35,10 @@ export interface KafkaDoorContext extends KafkaDoorServices {
   readonly budget: FrameBudget
   readonly fetchBuffers: FetchBuffers
   readonly requestCounts: KafkaRequestCounts
-  /** The connections that have yet to log in to a locked node. Each item is a function that closes its connection. */
+  /**
+   * The connections that have not logged in yet, on a node that requires a login. Each is represented by
+   * a function that closes it.
+   */
   readonly strangers: FairQueue<() => void>
   /** The size of all connections' responses that the operating system has not accepted yet. */
   unsentBytes: number

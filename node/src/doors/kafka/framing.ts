@@ -1,5 +1,6 @@
-// Cuts a connection's input into frames, each of which begins with its length in four bytes. The length is read on its
-// own, so that the connection can refuse a frame or wait for memory first. A frame refers to the received chunks.
+// Splits a connection's input into frames. A frame is one request, preceded by its length in four bytes. The length is
+// read separately, so that the connection can refuse the frame or wait for memory before it reads the rest. A frame is
+// returned as a list of chunks, without joining them into one buffer.
 
 import { type Chunks, joinChunks } from '@quorate/protocol'
 import { PieceGatherer } from '@quorate/protocol/private'
@@ -18,7 +19,10 @@ export class KafkaInput {
     return this.#unreadBytes === 0
   }
 
-  /** True if the link should be paused. Pausing is put off, because a paused link does not notice a disconnect. */
+  /**
+   * True if so much input is unread that the socket should be paused. Some input is buffered first, because a paused
+   * socket does not notice a disconnect.
+   */
   get isFull(): boolean {
     return this.#unreadBytes > unreadBytesMax || this.#unread.length > unreadChunksMax
   }
@@ -35,7 +39,8 @@ export class KafkaInput {
   }
 
   /**
-   * Returns the next bytes, or undefined if they have not all arrived. The next call must then pass the same length.
+   * Consumes the next `byteLength` bytes. If they have not all arrived, it returns undefined, and the next call must
+   * pass the same length.
    */
   take(byteLength: number): Chunks | undefined {
     while (this.#gathered.byteLength < byteLength) {
@@ -57,7 +62,7 @@ export class KafkaInput {
   }
 }
 
-/** Explains an impossible frame length if its four bytes are the beginning of another protocol. */
+/** Returns a hint for the log if the four bytes of a refused frame length are the start of TLS, HTTP or NATS. */
 export function otherProtocol(length: number): string | undefined {
   const bytes = [24, 16, 8, 0].map((shift) => (length >>> shift) & 0xff)
   const start = String.fromCharCode(...bytes)

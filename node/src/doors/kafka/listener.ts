@@ -1,5 +1,6 @@
-// The Kafka door. It listens, creates a `KafkaConnection` for each accepted link, and checks their deadlines once a
-// second. Connections are synchronous objects that their links drive, and they share the context that is built here.
+// The Kafka door, which is the node's listener for Kafka clients. It creates a `KafkaConnection` for each accepted link
+// (socket), and checks the deadlines of all connections once a second. A connection is not an actor: its link calls it
+// directly. All connections share the context that is built here.
 
 import type { QuorateError } from '@quorate/protocol'
 import { FairQueue } from '../../access/fair-queue.ts'
@@ -28,7 +29,7 @@ export interface KafkaDoorOptions {
 
 const sweepMs = 1000
 const dismissStepMs = 10
-/** The number of characters that are logged of a client id or of a close text. The client can make both very long. */
+/** Client ids and `CloseCause.text` are truncated to this length in the log. A client can make both very long. */
 const loggedLengthMax = 300
 
 export class KafkaDoor {

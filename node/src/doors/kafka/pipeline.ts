@@ -12,12 +12,15 @@ import type { FrameReply } from './requests.ts'
 export interface PipelineOwner {
   /** Returns the name of the user who has logged in, if any. */
   user(): string | undefined
-  /** True while the client has too many responses to read. */
+  /** True while the connection's unsent responses exceed `backlogBytesMax`, because the client reads too slowly. */
   isBacklogged(): boolean
   /** True while the client may send only small frames, because it is logging in. */
   isLoggingIn(): boolean
   isProduce(frame: Chunks): boolean
-  /** Serves a request, and may call `done` before it returns. After a disconnect, only Produce is sure to call it. */
+  /**
+   * Serves a request and calls `done`, possibly synchronously. If the client disconnects, `done` may never be called,
+   * except for a Produce request.
+   */
   serve(frame: Chunks, done: (reply: FrameReply) => void): void
   send(frame: Chunks): void
   /** Closes the connection after the replies that are still due. It must call `stopReading`. */
@@ -29,7 +32,10 @@ export interface PipelineOwner {
 /** A frame whose length is known, and which has not been started. */
 interface Incoming {
   readonly reservation: ByteReservation
-  /** A large frame is read only once its reservation is granted. A small one is counted when it starts. */
+  /**
+   * True if the frame exceeds `smallFrameBytes`, so that it is read only once its memory is reserved. A small frame is
+   * read at once, and charged to the budget when its request starts.
+   */
   readonly isLarge: boolean
   /** The time at which the reservation of a large frame was granted. */
   grantedMs?: number
@@ -64,7 +70,7 @@ export class KafkaPipeline {
     return !this.input.isEmpty || this.#incoming?.frame !== undefined
   }
 
-  /** True if a large frame has held its reservation for too long without arriving. */
+  /** True if a large frame is still incomplete `frameDeadlineMs` after its memory was reserved. */
   isFrameLate(nowMs: number): boolean {
     const { grantedMs = nowMs, frame } = this.#incoming ?? {}
     return frame === undefined && nowMs - grantedMs >= this.#context.limits.frameDeadlineMs

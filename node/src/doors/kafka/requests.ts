@@ -20,7 +20,7 @@ import {
 import { type RequestStart, readRequest, readRequestStart } from './wire/reader.ts'
 import { writeResponse } from './wire/writer.ts'
 
-/** What a connection does for a request: it sends `frame` if there is one, and then closes if there is a cause. */
+/** The result of a request. The connection sends `frame` if it is set, and then closes if `close` is set. */
 export interface FrameReply {
   readonly frame?: Chunks
   readonly close?: CloseCause
@@ -70,7 +70,8 @@ export class KafkaRequests {
       const text = `${api} version ${start.version} is not supported, only versions ${min} to ${max}`
       return this.#unsupported(api, text)
     }
-    // Only the APIs without an adapter, which are ApiVersions and those of SASL, are served before the login.
+    // A client that has skipped SASL is admitted anonymously or disconnected here. ApiVersions and the SASL requests,
+    // which are the APIs without an adapter, need no login.
     if (!this.login.isAdmitted && api in this.#context.adapters) {
       const close = yield* this.login.admitAnonymously(api)
       if (close !== undefined) return { close }
@@ -115,7 +116,8 @@ export class KafkaRequests {
     const errorCode = firstError(response)
     this.#context.requestCounts.add('Produce', errorCode)
     if (errorCode === kafkaErrors.NONE) return {}
-    // The client reads no response, so only a closed connection makes it refresh its metadata.
+    // Close the connection. With `acks=0` there is no response, so only a disconnect makes the client
+    // refresh its metadata.
     const text = `a Produce request with acks=0 failed with ${kafkaErrorName(errorCode)}`
     return { close: { reason: 'produce-failed', text } }
   }
@@ -124,7 +126,8 @@ export class KafkaRequests {
     const outcome = yield* this.login.receive(token)
     if (!('reason' in outcome))
       return yield* this.#reply('SaslAuthenticate', start, { errorCode: 0, authBytes: outcome })
-    // Clients do not retry after a SASL error. If the node could not check the login, it therefore only disconnects.
+    // If the node could not check the login, for example because of throttling, disconnect without a response. Clients
+    // retry after a disconnect, but not after a SASL error.
     if (outcome.reason === 'login-unjudged') return { close: outcome }
     const isWrong = outcome.reason === 'login-refused'
     const refusal = {

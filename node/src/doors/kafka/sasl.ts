@@ -18,7 +18,7 @@ interface Negotiation {
   challenge?: ScramChallenge | undefined
 }
 
-/** The node's next token, or the cause for which the login has failed. */
+/** The SASL token to send to the client, or the reason why the login has failed. */
 type TokenOutcome = Uint8Array | CloseCause
 
 export class SaslLogin {
@@ -65,7 +65,9 @@ export class SaslLogin {
     return this.#admit(result, 'the user name or password is wrong') ?? new Uint8Array()
   }
 
-  /** Admits a client that sends `api` without having logged in, unless the node is locked. */
+  /**
+   * Admits a client that sends `api` without a login. If the node requires one, it returns the reason to disconnect.
+   */
   *admitAnonymously(api: string): Task<CloseCause | undefined> {
     const refusal = `the client sent ${api} without a login; set its security.protocol to SASL_SSL or SASL_PLAINTEXT`
     return this.#admit(yield* this.#check(undefined), refusal)
@@ -103,7 +105,7 @@ export class SaslLogin {
   }
 }
 
-/** Parses the message of RFC 4616. Returns undefined if it is malformed, or asks to act as another user. */
+/** Parses a SASL PLAIN token (RFC 4616). Returns undefined if it is malformed, or asks to act as another user. */
 function plainCredentials(text: string): Credentials | undefined {
   const [actingAs, user, password, extra] = text.split('\0', 4)
   if (!user || !password || extra !== undefined) return undefined

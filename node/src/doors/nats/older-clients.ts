@@ -20,7 +20,10 @@ function readsAllBatches({ clientLevel = 0 }: Caller): boolean {
   return clientLevel >= kafkaLevel
 }
 
-/** Ends a fetch reply before the first batch that the caller cannot read. If none is left, it becomes an error. */
+/**
+ * Truncates a fetch reply before the first batch that the caller cannot read. Returns an error reply if
+ * no batch is left.
+ */
 export function readableFetchReply(reply: FetchReply, caller: Caller): FetchReply {
   if (readsAllBatches(caller)) return reply
   let readableBytes = 0

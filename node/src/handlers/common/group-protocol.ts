@@ -10,7 +10,7 @@ const noConsumers = 'takes only Kafka consumers'
 const noDeadLetters = 'has no dead letters'
 const noParking = 'cannot park records'
 
-/** The operations that are refused, each with the end of a sentence that begins with "A Kafka group". */
+/** The operations that are refused for Kafka groups. Each value completes the message "… is a Kafka group, which". */
 const nativeOnly: Readonly<Partial<Record<Verb, string>>> = {
   join: noConsumers,
   next: noConsumers,

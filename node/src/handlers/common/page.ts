@@ -22,7 +22,7 @@ export function firstWithin<Item>(
   return taken
 }
 
-/** Splits a list so that a peer request about one page, with a number for each partition, fits into a message. */
+/** Splits a list into pages with a bounded number of partitions, so that an RPC about one page fits into a message. */
 export function* pagesOfPartitions<Item>(
   items: readonly Item[],
   partitionsOf: (item: Item) => number,

@@ -35,7 +35,10 @@ export function inline({ line }: Command): string {
   return `\`${line}\``
 }
 
-/** Returns the command that shows the replicas of a topic. `$kafka` cannot be described. */
+/**
+ * Returns the command for checking a topic's replicas. `topic describe` refuses `$kafka`, so that gets
+ * `cluster status`.
+ */
 export function describeReplicas(topic: string): Command {
   return topic === kafkaTopicName ? command('cluster status') : command('topic describe', topic)
 }

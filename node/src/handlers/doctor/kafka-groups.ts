@@ -45,7 +45,10 @@ function noCoordinator({ kafkaState }: GroupFacts): Finding | undefined {
   })
 }
 
-/** Reports lag without a consumer. Recent commits count too, because a consumer that uses `assign` is not a member. */
+/**
+ * Reports a group that has lag but no consumer. If the group has never had a member, a recent commit counts as a
+ * consumer, because one that calls `assign()` commits without joining.
+ */
 function noConsumer(facts: GroupFacts): Finding | undefined {
   const { memberCount, sums, progress, kafkaState } = facts
   const commits =

@@ -25,8 +25,10 @@ export class CoordinatorHandover {
   }
 
   /**
-   * Starts a handover if one is due. Call it periodically, also while another node coordinates. A preferred leader that is
-   * still cut off when it gets `$kafka` back then returns it at once, which makes the other node back off.
+   * Starts a handover if one is due. Call it periodically, even while another node is the coordinator,
+   * so that the time for which this node has been cut off keeps counting. If this node is the preferred
+   * leader and gets `$kafka` back while it is still cut off, it then hands over again without waiting
+   * for `cutOffMs`. That makes the other node back off.
    */
   tick(): void {
     const { host, kafka } = this.#context

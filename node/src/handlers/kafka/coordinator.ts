@@ -56,8 +56,8 @@ export function askCoordinator<Reply>(
 }
 
 /**
- * Works like `askCoordinator`, for a request that may wait for other members. That can take minutes, so the task also
- * ends when the caller's connection closes. The member stays in its group.
+ * Works like `askCoordinator`, for JoinGroup and SyncGroup, which may wait for other members. That can take minutes, so
+ * the task fails early if the caller disconnects. A disconnect does not remove the member from its group.
  */
 export function* awaitCoordinator<Reply>(
   context: Needs<'kafka'>,
@@ -86,7 +86,8 @@ export function* whileCoordinating<Result>(
 ): Task<Result> {
   const coordinator = localCoordinator(context)
   let request = 0
-  // This request never answers, so it stays open until the coordinator steps down and fails all open requests.
+  // Detect the loss of leadership with a dummy request that is never answered. A coordinator that steps down fails all
+  // unanswered requests, so `deposed` then ends with QUORATE_NOT_LEADER.
   const deposed = waitFor<CallResult<Result>>((resume) => {
     request = coordinator.ask(() => {}, resume)
   })

@@ -18,7 +18,10 @@ type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers'>
 type AtCoordinator = Context & Needs<'kafka'>
 
 const retryMs = 50
-/** A reset waits this long for the partitions to update their cursors, so that `group describe` shows the new lag. */
+/**
+ * The longest time that a reset waits for the partitions to receive the group's offsets (mirror.ts). The wait lets a
+ * `group describe` right after the reset show the new lag.
+ */
 const mirrorWaitMs = 300
 
 const resetSchema = s.inline({
@@ -82,7 +85,10 @@ const deleteMethod: PeerMethod<{ readonly name: string }, object, AtCoordinator>
   }),
 }
 
-/** Deletes the registered group that has been empty longest, if that exceeds `groupIdleMs`. The reply has its name. */
+/**
+ * Deletes the registered Kafka group that has been idle longest, if it has been idle for more than `groupIdleMs`. The
+ * reply lists the name of that group, or is empty.
+ */
 const evictMethod: PeerMethod<object, readonly string[], AtCoordinator> = {
   name: 'kafka-group-evict',
   request: s.inline({}),
@@ -122,7 +128,10 @@ function* callCoordinator<Body, Reply>(
   throw noCoordinator()
 }
 
-/** Brings a group's cursors up to date, and returns the partitions of a topic for which the group has committed. */
+/**
+ * Tries to send a group's committed offsets to the partitions now (mirror.ts). Returns the partitions of the topic in
+ * which the group has a committed offset.
+ */
 export function* refreshKafkaGroup(
   context: Context,
   name: string,

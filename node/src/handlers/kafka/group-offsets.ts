@@ -75,9 +75,9 @@ function* handleCommit(
     context.metadata().groupOf(group, findKafkaTopic(context, { name })?.id ?? 0)?.protocol ===
     'kafka'
   const isFirst = !body.topics.every(isRegistered)
-  // If a topic has been recreated, stale metadata would store the offset under the id of the deleted topic. A
-  // linearizable read prevents that. A member's later commits skip the read, so that they work while the metadata log is
-  // unavailable. They can therefore be lost if the topic was recreated after this node last read the metadata.
+  // Refresh the metadata before a group's first commit for a topic, and before every commit from a non-member. With
+  // stale metadata, an offset for a recreated topic would be stored under the id of the deleted one, and so be lost. A
+  // member's later commits accept that risk, so that they work while the metadata log is unavailable.
   if (isFirst || body.generationId < 0) yield* whileCoordinating(context, synchronize(context))
   if (protocolOf(context, group) === 'native')
     throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
@@ -92,13 +92,14 @@ function* handleCommit(
     leaderEpoch: each.committedLeaderEpoch,
     metadata: each.committedMetadata ?? '',
   }))
-  // A commit that the group would refuse must not register it.
+  // Check the sender's membership before registering the group, so that a stale member cannot cause a registration.
   let errorCode = isFirst
     ? yield* askCoordinator(context, (groups) => groups.admitCommit(group, body))
     : NONE
   if (errorCode === NONE) {
     if (isFirst) yield* whileCoordinating(context, register(context, group, offsets))
-    // A client that has given up during the wait may have committed newer offsets on another connection.
+    // Drop the commit if the client has disconnected meanwhile. It could overwrite newer offsets that the client has
+    // committed on another connection.
     if (request.caller.closed) throw new QuorateError('QUORATE_TIMEOUT')
     errorCode = yield* askCoordinator(context, (groups) => groups.commit(group, body, offsets))
   }

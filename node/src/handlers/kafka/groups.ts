@@ -41,7 +41,7 @@ function* electedCoordinator(context: Context): Task<string> {
   if (!hasKafkaTopic(context)) {
     const { atMs } = yield* adminDeadline()
     const outcome = yield* propose(context, { kind: 'create-kafka-topic' }, atMs)
-    // A refusal does not matter if another request has created the topic meanwhile.
+    // Check whether the topic exists instead of checking the outcome, because another request may have created it.
     yield* synchronize(context)
     if (!hasKafkaTopic(context))
       throw new QuorateError('QUORATE_NO_LEADER', unwrap(outcome).reply.error?.detail)
@@ -67,7 +67,8 @@ function* handleJoin(
   context: Context,
   { caller, group, body }: ApiRequest<'kafka-join-group'>,
 ): ReplyTask<'kafka-join-group'> {
-  // Clients do not retry this error, so first make sure that the native group has not just been removed.
+  // Refresh the metadata before refusing the name of a native group, which may just have been removed. Clients do not
+  // retry after INCONSISTENT_GROUP_PROTOCOL.
   if (protocolOf(context, group) === 'native') yield* catchUp(context)
   if (protocolOf(context, group) === 'native')
     return refusedJoin(kafkaErrors.INCONSISTENT_GROUP_PROTOCOL, body.memberId)
@@ -100,7 +101,8 @@ function* handleDelete(
   if (protocol === 'native') throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
   const errorCode = yield* askCoordinator(context, (groups) => groups.delete(group))
   if (errorCode === kafkaErrors.NON_EMPTY_GROUP) throw new QuorateError('QUORATE_GROUP_IN_USE')
-  // An interrupted deletion leaves the group registered but unknown to the coordinator. This request then completes it.
+  // Report an unknown group only if the metadata does not have it either. An interrupted deletion leaves a group
+  // registered but unknown to the coordinator, and this request then completes that deletion.
   if (errorCode !== kafkaErrors.NONE && protocol === undefined)
     throw new QuorateError('QUORATE_UNKNOWN_GROUP')
   yield* whileCoordinating(context, unregisterKafkaGroup(context, group))

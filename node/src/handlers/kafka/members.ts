@@ -16,10 +16,13 @@ interface KafkaMembers {
   owners(): number[]
 }
 
-/** Longer names are cut. A member id keeps its end, which is the part that makes it unique. */
+/** The length to which reported ids are truncated. A member id keeps its end, which makes it unique. */
 const nameLengthMax = 100
 
-/** Returns undefined unless the group is a Kafka group and this node is its coordinator. */
+/**
+ * Returns the state and members of a Kafka group, or undefined for another group or if this node is not
+ * the coordinator.
+ */
 export function kafkaMembersHere(
   context: Needs<'metadata' | 'kafka'>,
   groupId: number,

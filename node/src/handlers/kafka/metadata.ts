@@ -1,6 +1,7 @@
-// `kafka-metadata` tells Kafka clients which brokers exist and which of them leads each partition. Clients find a new
-// leader only through this request, and the node that has failed may also have led the metadata log. So known topics
-// are answered from this node's own view, and only the claim that a topic does not exist needs a linearizable read.
+// `kafka-metadata` tells Kafka clients which brokers exist and which of them leads each partition. It describes known
+// topics from this node's copy of the metadata, so it works while the metadata log has no leader. That matters in a
+// failover: clients find new leaders only through this request, and the failed node may also have led the metadata log.
+// A topic is reported as unknown only after a linearizable read has confirmed that.
 
 import { isLetterTopic, QuorateError, validTopicName } from '@quorate/protocol'
 import {
@@ -36,7 +37,7 @@ import {
 type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'shares'>
 type Request = ApiRequest<'kafka-metadata'>
 
-/** How long a linearizable read may delay a reply that would be useful without it. */
+/** The timeout for refreshing the metadata if the node can answer at least part of the request from its own copy. */
 const briefReadMs = 250
 /** The maximum number of topics that one request creates. The client asks again for the others. */
 const createdAtOnce = 16
@@ -64,7 +65,8 @@ function* handleMetadata(context: Context, request: Request): ReplyTask<'kafka-m
   return {
     clusterId: context.metadata().clusterId,
     controllerId: up[0]?.brokerId ?? -1,
-    // Clients forget the brokers that are not listed. A node in a minority lists all, because the others may be healthy.
+    // A node that is cut off from the majority lists all brokers. Those that it cannot reach may be healthy, and
+    // clients forget any broker that is not listed.
     brokers: brokersOf(isInMinority ? nodes : nodes.filter(isListed)),
     isInMinority,
     topics,
@@ -171,14 +173,15 @@ function partitionRoute(
   const members = membersOf(places).map(({ nodeId }) => nodeId)
   const { node: leader, term = -1 } =
     cluster.leaders.get({ topicId, partition: places.partition }) ?? {}
-  // A node that is cut off does not hear of new elections, so the leader that it knows has probably been replaced.
+  // Report no leader if this node is cut off. It does not hear of elections, so the leader that it knows
+  // is probably stale.
   const isCutOff = !isMajorityUp(context, members) && !isMajorityUp(context, cluster.nodeIds())
   const [leaderId = -1] = leader !== undefined && isLive(leader) && !isCutOff ? idsOf([leader]) : []
   return {
     partitionIndex: places.partition,
     leaderId,
-    // Clients ignore a leader whose epoch is below one that they have seen. A term without a leader is not reported,
-    // because it may belong to an isolated candidate and be higher than the term of the real leader.
+    // The leader epoch is the Raft term, or -1 if that term has no known leader. Such a term may come from an isolated
+    // candidate and exceed the real leader's. Clients would then ignore the real leader because of its lower epoch.
     leaderEpoch: leader === undefined ? -1 : term,
     replicaNodes: idsOf(members),
     isrNodes: idsOf(members.filter(isLive)),

@@ -1,8 +1,9 @@
-// Sends the committed offsets of Kafka groups to the leaders of their partitions, which keep them as cursors
-// (partition/delivery/mirrored-cursor.ts). It runs on the coordinator's node. Kafka clients never read these copies.
+// Copies the committed offsets of Kafka groups from the coordinator to the leaders of the consumed partitions. Each
+// leader stores its copy as a cursor, the structure that holds a native group's position, so that lag and retention
+// work for Kafka groups too (partition/delivery/mirrored-cursor.ts). Kafka clients never read these copies.
 //
-// The offsets and the registration of a group are in different logs, so a crash or a race can leave one without the
-// other. The offsets are authoritative, so the mirror also adds and removes registrations to match them.
+// A group's offsets are in `$kafka`, but its registration is in the metadata log, so a crash or a race can leave one
+// without the other. The offsets are authoritative, so the mirror also adds and removes registrations to match them.
 
 import { QuorateError } from '@quorate/protocol'
 import { groupBy, s, type ValueOf } from '@quorate/protocol/private'
@@ -28,7 +29,7 @@ const roundMs = 1000
  * groups still have members, so that retention keeps waiting for those groups.
  */
 const refreshMs = 600_000
-/** A new registration may lack offsets for this long, because it precedes the first commit. */
+/** How long a new registration without offsets is kept. A group is registered before its first commit is stored. */
 const firstCommitMs = 60_000
 const groupsPerRead = 256
 
@@ -37,7 +38,10 @@ const rowSchema = s.inline({ groupId: s.integer, hasMembers: s.flag, offsets: s.
 const requestSchema = s.inline({ index: s.integer, rows: s.list(rowSchema) })
 type Row = ValueOf<typeof rowSchema>
 
-/** Moves the cursors in the partitions that a node leads, and returns for each row the partitions that are up to date. */
+/**
+ * The RPC that sends offsets to a node, which stores them in the partitions that it leads. For each row of the request,
+ * the reply lists the partitions that are now up to date.
+ */
 export const mirrorMethod: PeerMethod<
   ValueOf<typeof requestSchema>,
   readonly (readonly number[])[],
@@ -66,7 +70,10 @@ export class OffsetMirror {
   readonly #context: Context
   /** The groups whose offsets have not reached all their partitions yet. */
   readonly #pending = new Set<string>()
-  /** When all groups were last marked as pending, and under which coordinator. A new coordinator sends them all again. */
+  /**
+   * The time of the last full refresh, which resends the offsets of all groups, and the coordinator that started it.
+   * The next one is due after `refreshMs`, or as soon as this node becomes the coordinator in a new term.
+   */
   #refreshed: { readonly coordinator: CoordinatorService; readonly atMs: number } | undefined
   /** The time of the next round. It is infinite while one is running. */
   #dueMs = 0
@@ -75,7 +82,7 @@ export class OffsetMirror {
     this.#context = context
   }
 
-  /** Starts a round if one is due. Call it periodically. */
+  /** Starts a round, which sends the offsets of all changed and pending groups, if one is due. Call it periodically. */
   tick(): void {
     const { host, kafka, metadata } = this.#context
     const { coordinator } = kafka
@@ -116,7 +123,7 @@ interface GroupOffsets {
   readonly byTopic: ReadonlyMap<number, readonly CommittedOffset[]>
 }
 
-/** Sends the offsets of these groups, and returns the groups for which nothing is left to do. */
+/** Sends the offsets of these groups to the partition leaders, and returns the groups that need no retry. */
 export function* mirrorGroups(context: Context, names: readonly string[]): Task<Set<string>> {
   const coordinator = localCoordinator(context)
   const found = yield* askCoordinator(context, (groups) =>

@@ -12,7 +12,7 @@ import { callAll } from '../common/peer-calls.ts'
 
 type CursorRow = readonly [topicId: number, partition: number, term: number, offset: number]
 
-/** Returns the first unsettled offsets of these groups in the partitions that a node leads. */
+/** The RPC that returns the offset of each group's oldest unsettled record, in the partitions that a node leads. */
 export const nativeOffsetsMethod: PeerMethod<
   { readonly groupIds: readonly number[] },
   readonly CursorRow[],

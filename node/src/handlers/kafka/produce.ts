@@ -64,8 +64,9 @@ function* writeOne(
       : yield* append(context, request, local, header, write.batch)
   const result = afterEarlierRefusal(request.caller, write, header, own)
   if (typeof local === 'number' || !outOfSequence.has(result.errorCode)) return result
-  // A deposed leader lacks the producer's latest batches, so only a confirmed leader may report a sequence error. The
-  // Java client recovers from UNKNOWN_PRODUCER_ID only if it comes with the start of the log.
+  // Confirm the leadership with a quorum before reporting a sequence error, because a deposed leader may simply lack
+  // the producer's latest batches. The same call returns `logStartOffset`, which the Java client needs to recover from
+  // UNKNOWN_PRODUCER_ID.
   const start = yield* confirmedPosition(local, 'earliest')
   return 'error' in start
     ? failed(kafkaErrors.NOT_LEADER_OR_FOLLOWER)
@@ -104,8 +105,9 @@ function* append(
     if (!isFlowControlled) start()
     else if (!windowOf(context, local)?.add({ bytes: batch.byteLength, start })) resume(overloaded)
   })
-  // Some clients reuse the sequence numbers of an abandoned batch for other records. A duplicate is therefore a success
-  // only if it matches a remembered batch exactly, in which case the partition knows its offset.
+  // Report a duplicate as a success only if the partition knows its offset, which means that its sequence numbers match
+  // a recent batch exactly. Any other duplicate gets a sequence error, because some clients reuse the sequence numbers
+  // of an abandoned batch for new records.
   if (error === undefined && offset >= 0) return { errorCode: kafkaErrors.NONE, baseOffset: offset }
   const cause = new QuorateError(error ?? 'QUORATE_OUT_OF_ORDER_SEQUENCE', detail)
   return refused(shownError(context, request, cause))
@@ -130,7 +132,7 @@ function refused(error: QuorateError): KafkaWritten {
   return { errorCode: kafkaErrorOf(error), errorMessage: error.message, baseOffset: -1 }
 }
 
-/** A batch that got a retriable error, and that its producer has not stored since. */
+/** A batch that got a retriable error, and has not been retried successfully yet. */
 interface RefusedBatch {
   readonly baseSequence: number
   readonly result: KafkaWritten
@@ -155,8 +157,9 @@ const outOfSequence: ReadonlySet<number> = new Set([
 ])
 
 /**
- * Returns the result to report. When a batch is refused, those that are already in flight after it no longer fit the
- * sequence. They get the first batch's error instead, because librdkafka can take a sequence error as fatal.
+ * Returns `result`, but replaces a sequence error that follows a retriable error with that retriable error. When a
+ * batch is refused, the batches in flight after it are out of sequence, and librdkafka can treat a sequence error as
+ * fatal. The function also remembers each retriable error for this purpose.
  */
 function afterEarlierRefusal(
   caller: Caller,

@@ -157,7 +157,8 @@ export function changedOptions(
       values.set(row.option.name, valueAfter(change, row.option, before))
   }
   let options: TopicOptionValues = {}
-  // The default segment limits depend on the retention limits, which come first in this list.
+  // Follow the order of `topicOptionList`. It has the retention limits before the segment limits, whose
+  // defaults depend on them.
   for (const { name } of topicOptionList) {
     if (values.has(name))
       options = {

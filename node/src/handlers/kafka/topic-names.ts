@@ -26,7 +26,10 @@ export function kafkaNameOf({ name }: Pick<TopicMetadata, 'name'>): string {
   return isLetterTopic(name) ? `__${name.slice(1)}` : name
 }
 
-/** Returns a topic's UUID. It begins with the id of the cluster that created the topic, so a restore keeps it. */
+/**
+ * Returns a topic's UUID, which is the id of the cluster that created the topic followed by the topic's id. It stays
+ * the same when the topic is restored into a new cluster.
+ */
 export function uuidOf({ cluster }: Needs<'cluster'>, { id }: Pick<TopicMetadata, 'id'>): string {
   return cluster.topicIds.issuerOf(id) + id.toString(16).padStart(16, '0')
 }
@@ -57,7 +60,10 @@ export function visibleKafkaTopic(
   return isVisible ? topic : undefined
 }
 
-/** Returns false for `$kafka`, and for a dead-letter queue whose Kafka name belongs to a real topic. */
+/**
+ * Returns true if Kafka clients can name the topic. They cannot name `$kafka`, or a dead-letter queue whose `__dlq.`
+ * name belongs to a real topic.
+ */
 function hasKafkaName(context: Needs<'cluster' | 'metadata'>, topic: TopicMetadata): boolean {
   return findKafkaTopic(context, { name: kafkaNameOf(topic) }) === topic
 }

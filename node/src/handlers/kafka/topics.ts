@@ -1,5 +1,5 @@
-// Creates, describes, alters and deletes topics, and deletes records, for Kafka clients. Those clients send each request
-// to any broker, so a creation or deletion is answered only when every node that is up has applied it.
+// Creates, describes, alters and deletes topics, and deletes records, for Kafka clients. A client may send its next
+// request to any broker, so a creation or deletion waits, up to a timeout, until every running node has applied it.
 
 import { isLetterTopic, QuorateError } from '@quorate/protocol'
 import { type KafkaConfigEntry, topicOption, topicOptionList } from '@quorate/protocol/private'
@@ -37,7 +37,8 @@ function* lookUp(
   request: AnyRequest,
   use: 'describe' | 'manage',
 ): Task<TopicMetadata | undefined> {
-  // The read comes first, because it may change which topic a name such as `__dlq.billing` stands for.
+  // Refresh the metadata before authorizing. The rights needed for a name such as `__dlq.billing` depend on whether a
+  // real topic has that name.
   yield* synchronize(context)
   const refusal = topicRefusal(context, request, use, request.topic)
   if (refusal !== undefined) throw refusal
@@ -142,7 +143,7 @@ function* handleAlter(
   const { name, config: before } = yield* existingTopic(context, request, 'manage')
   const config = changedOptions(before, resetsOthers ? [...resetOfAll, ...changes] : changes)
   const after = alteredConfig(before, config)
-  // MirrorMaker sends the same options of every topic again and again, so unchanged options are not logged.
+  // Write nothing to the metadata log if no option changes. MirrorMaker resends every topic's options periodically.
   const isSame = topicOptionList.every(
     (each) => topicOption(before, each.name) === topicOption(after, each.name),
   )

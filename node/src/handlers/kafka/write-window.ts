@@ -1,6 +1,6 @@
-// Applies backpressure to the Kafka batches without idempotence that go to one partition. A busy partition must not
-// refuse such a batch: the producer's later batches would overtake it, and with `acks=0` it would be lost. The batches
-// wait here instead, and only a window of them is at the partition, which therefore has room for other writes.
+// Applies backpressure to the non-idempotent Kafka producers of one partition. A busy partition must not refuse their
+// batches: later batches would overtake the retry, and with `acks=0` there is no retry. The batches wait in this queue
+// instead. Only a limited amount, the window, is in flight at a time, so the partition has room for other writes.
 
 import type { TaskHost } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
@@ -51,7 +51,8 @@ export class WriteWindow {
     this.#inFlight.batches -= 1
     this.#inFlight.bytes -= bytes
     if (this.#isScheduled || this.#waiting.size === 0) return
-    // This runs inside the partition's actor. If that is stopping, it would drop a new write without an answer.
+    // Start the next writes from a timer, because this method runs inside the partition's actor. If the actor is
+    // stopping, it would drop a write that is sent now without answering it.
     this.#isScheduled = true
     this.#host.after(0, () => {
       this.#isScheduled = false

@@ -1,5 +1,6 @@
-// The adapters of Kafka's group APIs. Each group of a request is one operation, so that it is authorized and audited by
-// itself. A group or a fetched partition that a request names twice is answered once, which bounds the response.
+// The adapters of Kafka's group APIs. They run one operation for each group of a request, so that each group is
+// authorized and audited separately. If a request repeats a group, or OffsetFetch repeats a partition, the response
+// lists it only once. A small request therefore cannot cause a huge response.
 
 import type { QuorateError } from '@quorate/protocol'
 import type { KafkaPartitions } from '@quorate/protocol/private'
@@ -41,7 +42,8 @@ function withEach<Fields>(topics: KafkaPartitions, fields: Fields): KafkaPartiti
 }
 
 function* findCoordinator(exchange: KafkaExchange, keyType: number) {
-  // Only CLUSTER_AUTHORIZATION_FAILED makes both the Java client and librdkafka stop retrying and show the message.
+  // Refuse transactional producers with CLUSTER_AUTHORIZATION_FAILED. It is the only error at which both the Java
+  // client and librdkafka stop retrying and show the message.
   if (keyType === keyTypes.transaction) {
     const errorMessage =
       'Kafka transactions are not served by quorate; use a producer without transactional.id'
@@ -94,7 +96,7 @@ function* fetchOffsets(exchange: KafkaExchange, group: string, wanted: Wanted) {
   const outcome = yield* attempt(exchange, 'kafka-fetch-offsets', { group, body })
   if ('value' in outcome) return { groupId: group, errorCode: NONE, topics: outcome.value }
   const errorCode = groupErrorOf(outcome.error)
-  // Version 1 has error codes only for partitions.
+  // Version 1 of OffsetFetch has no top-level error code, so report the error for each requested partition.
   const failed = exchange.version === 1 ? (body ?? []) : []
   return {
     groupId: group,
@@ -125,7 +127,7 @@ export const groupAdapters: Pick<KafkaAdapters, GroupApi> = {
 
   *JoinGroup(exchange, request) {
     const { caller, clientId, version } = exchange
-    // Kafka shows a member's address after a slash, and without its port.
+    // Format `clientHost` as Kafka does, with a leading slash and without the port: `/10.0.0.7`.
     const body = {
       ...request,
       version,

@@ -11,8 +11,8 @@ export const metadata: KafkaAdapters['Metadata'] = function* (exchange, request)
   const { topics: given, allowAutoTopicCreation: create } = request
   const wantsAll = given === null || (given.length === 0 && exchange.version === 0)
   const body = { topics: wantsAll ? ('all' as const) : referencesOf(given), create }
-  // Metadata has no top-level error code. A failure therefore closes the connection, and the client asks another
-  // broker.
+  // `unwrap` throws if the operation fails, which closes the connection and makes the client ask another broker. The
+  // response cannot report the failure, because it has no top-level error code.
   const { brokers, topics, isInMinority, ...cluster } = unwrap(
     yield* attempt(exchange, 'kafka-metadata', { body }),
   )

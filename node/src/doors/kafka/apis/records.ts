@@ -33,7 +33,9 @@ function produceRefusal({
 }
 
 export const recordAdapters = {
-  /** Every accepted value of `acks` stores the records on a quorum. The connection sends no response for `acks=0`. */
+  /**
+   * Appends batches. They are stored on a quorum whatever `acks` says. For `acks=0`, requests.ts drops the response.
+   */
   *Produce(exchange, request) {
     const body = request.topicData.flatMap((topic) =>
       topic.partitionData.map(({ index, records }) => ({
@@ -53,7 +55,7 @@ export const recordAdapters = {
     return { responses }
   },
 
-  /** A producer always gets a new id, even if it asks for a new epoch of its old one. */
+  /** Returns a new producer id, even if the producer only asks to bump the epoch of its current id. */
   *InitProducerId(exchange, request) {
     if (request.transactionalId)
       return { errorCode: kafkaErrors.UNSUPPORTED_VERSION, producerEpoch: -1 }
@@ -68,8 +70,8 @@ export const recordAdapters = {
   },
 
   /**
-   * Fetch sessions are declined, so every request names all its partitions. Both isolation levels read the same, because
-   * the records of a transaction get their offsets only when it commits.
+   * Reads batches. The node creates no fetch sessions, so every request lists all its partitions. Both isolation levels
+   * return the same records, because the records of a native transaction get their offsets only when it commits.
    */
   *Fetch(exchange, request) {
     if (request.sessionId !== 0 && request.sessionEpoch > 0)
@@ -122,8 +124,8 @@ export const recordAdapters = {
   },
 
   /**
-   * Consumers ask this after a failover, to learn whether records that they have read were truncated. That never happens
-   * in quorate, so the answer for every epoch is the end of the log.
+   * Returns the end of the log, whichever epoch is requested. Consumers send this request after a failover, to learn
+   * whether records that they have read were truncated, which never happens in quorate.
    */
   *OffsetForLeaderEpoch(exchange, request) {
     const body = request.topics.flatMap(({ topic: name, partitions }) => {

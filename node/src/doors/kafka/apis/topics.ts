@@ -157,8 +157,8 @@ function changesOf(
 export const topicAdapters = {
   *CreateTopics(exchange, request) {
     const wanted = distinct(request.topics, ({ name }) => name)
-    // This check bounds the response. With `validateOnly`, any number of topics could succeed, and each result lists all
-    // options of its topic.
+    // Limit the number of topics, to bound the size of the response. With `validateOnly`, any number of topics could
+    // succeed, and each result lists all options of its topic.
     if (wanted.length > limits.topicsMax) {
       const status = statusOf(refused(`a request can create at most ${limits.topicsMax} topics`))
       return { topics: wanted.map(({ name }) => ({ name, ...status, configs: [] })) }

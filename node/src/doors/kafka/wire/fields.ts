@@ -25,13 +25,18 @@ export type WireLayout = (
   readonly firstVersion: number
   readonly lastVersion: number
   readonly isNullable: boolean
-  /** The value that is read in a version without the field, and written if no value is given. */
+  /**
+   * The default value. The reader returns it if the version lacks the field, and the writer uses it if none is given.
+   */
   readonly fallback: unknown
 }
 
-/** A field that is read as `Read` and written from `Written`. It may be left out if `Written` includes undefined. */
+/**
+ * A field of a message. `Read` is the type that decoding returns, and `Written` is the type that encoding accepts. The
+ * field is optional for encoding if `Written` includes undefined.
+ */
 export class WireField<Read, Written = Read> {
-  /** Exists only for the compiler. */
+  /** Carries the two types, so that the types of messages can be derived. It does not exist at run time. */
   declare readonly types: { readonly read: Read; readonly written: Written }
   readonly layout: WireLayout
 
@@ -83,7 +88,7 @@ export const bool = scalar<boolean>('bool', false)
 export const int8 = scalar<number>('int8', 0)
 export const int16 = scalar<number>('int16', 0)
 export const int32 = scalar<number>('int32', 0)
-/** A value beyond ±(2^53 - 1) is read as that bound. */
+/** A 64-bit integer as a JavaScript number. The reader clamps it to ±(2^53 - 1). */
 export const int64 = scalar<number>('int64', 0)
 /** A UUID as 32 hexadecimal digits. */
 export const uuid = scalar<string>('uuid', noUuid)
@@ -99,7 +104,7 @@ export function array<Read, Written>(
   return new WireField({ ...always, kind: 'array', item: item.layout, fallback: [] })
 }
 
-/** The fields are encoded in the order in which they are listed. */
+/** A struct, whose fields are encoded in the order in which they are listed. */
 export function struct<Of extends Members>(
   fields: Of,
 ): WireField<ReadStruct<Of>, WrittenStruct<Of>> {

@@ -628,7 +628,10 @@ export function isFlexible({ api, version }: MessageType): boolean {
   return version >= messages[api].versions.flexible
 }
 
-/** The header of an ApiVersions response never has tagged fields, so that a client of any version can read it. */
+/**
+ * Returns true if the response header has tagged fields. That of ApiVersions never has them, so that a client of any
+ * version can read it.
+ */
 export function hasTaggedResponseHeader(type: MessageType): boolean {
   return isFlexible(type) && type.api !== 'ApiVersions'
 }

@@ -43,7 +43,7 @@ export function readRequest<Api extends ApiName>(
 ): { readonly clientId: string; readonly body: KafkaRequest<Api> } {
   const reader = new MessageReader(frame, type.version, isFlexible(type))
   reader.take(8)
-  // The client id has a length of two bytes even in flexible versions.
+  // The length prefix of the client id is an int16 even in flexible versions, where other strings use a varint.
   const clientId = reader.text(Math.max(0, reader.integer(2)))
   reader.skipTags()
   return { clientId, body: reader.value(messages[type.api].request.layout) as KafkaRequest<Api> }
@@ -63,7 +63,7 @@ export function readResponse<Api extends ApiName>(
 
 class MessageReader {
   readonly #pieces: readonly Uint8Array[]
-  /** The next byte is at `#within` in the piece `#index`, or in a later piece if that one is used up. */
+  /** The read position: `#index` selects a piece, and `#within` is the offset in it, which may be the piece's end. */
   #index = 0
   #within = 0
   #remaining: number
@@ -128,7 +128,8 @@ class MessageReader {
 
   text(byteLength: number): string {
     const text = readUtf8(joinChunks(this.#takeToCopy(byteLength)), 0, byteLength)
-    // Check the decoded size, because replacement characters make invalid UTF-8 longer, and responses echo strings.
+    // Check the size after decoding. Replacement characters make invalid UTF-8 longer, and the string must still fit
+    // into a response that repeats it.
     if (Buffer.byteLength(text) > readerLimits.stringBytesMax)
       throw invalidRequest(`a string has more than ${readerLimits.stringBytesMax} bytes`)
     return text
@@ -147,7 +148,9 @@ class MessageReader {
     this.#remaining -= byteLength
   }
 
-  /** Moves to the piece that has the next byte, which the caller must have claimed. */
+  /**
+   * Advances to the piece that has the next byte, and returns it. Call `#claim` first, to check that the byte exists.
+   */
   #piece(): Uint8Array {
     while (this.#within === this.#pieces[this.#index]!.length) {
       this.#index += 1
