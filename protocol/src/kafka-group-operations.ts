@@ -45,7 +45,7 @@ export interface KafkaJoinReply extends KafkaOutcome {
   readonly leader: string
   readonly skipAssignment: boolean
   readonly memberId: string
-  /** The list is empty except for the group leader, the member that computes the assignments. */
+  /** All members with their protocol metadata. Only the group leader gets them, and the others get an empty list. */
   readonly members: readonly (KafkaMemberName & { readonly metadata: Uint8Array })[]
 }
 

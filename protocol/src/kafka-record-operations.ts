@@ -38,8 +38,9 @@ export interface KafkaFetched {
 
 export interface KafkaOffsetQuery extends KafkaPartition {
   /**
-   * A timestamp, -1 for the position after the last record, or -2 for the first record. `next` asks for the offset that
-   * the next record will get, which differs from -1 only directly after a restore.
+   * The position to find: a timestamp, -1 for the latest offset or -2 for the earliest, as in ListOffsets. `next` asks
+   * for the offset that the next record will get. That differs from the latest offset only while the log ends with the
+   * gap in the offsets that a restore leaves.
    */
   readonly at: number | 'next'
 }

@@ -17,10 +17,10 @@ export interface KafkaBroker {
   readonly rack: string | null
 }
 
-/** Says where a partition is. Nodes are given by their broker ids. */
+/** The leader and the replicas of a partition, as broker ids. */
 export interface KafkaPartitionRoute {
   readonly partitionIndex: number
-  /** It is -1 if no broker is known to lead the partition. */
+  /** The leader's broker id, or -1 if no broker is known to lead the partition. */
   readonly leaderId: number
   readonly leaderEpoch: number
   readonly replicaNodes: readonly number[]

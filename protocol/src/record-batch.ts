@@ -54,7 +54,7 @@ export const batchCrcFrom: number = 21
 const minRecordBytes = 7
 const magic = 2
 const compressionMask = 0x07
-/** The names of the attributes from bit 3 on. No stored batch has any of them. */
+/** The names of attribute bits 3 to 6, for error messages. A batch that sets any of these bits is refused. */
 const attributeNames = ['log append time', 'transactional', 'control', 'delete horizon']
 
 /** Positions of the fields, in bytes from the start of the batch. */
@@ -164,7 +164,10 @@ export function validateKafkaBatch(batch: Chunks): BatchHeader {
 
 let joinBuffer: Uint8Array | undefined
 
-/** Returns a Kafka batch in one piece, which is valid until the next call. Allocating would cost more than copying. */
+/**
+ * Returns a batch as one contiguous array, which is valid only until the next call. All calls share one buffer, because
+ * allocating a new one would cost more than the copy itself.
+ */
 function joinTemporarily({ pieces, byteLength }: Chunks): Uint8Array {
   if (pieces.length === 1) return pieces[0]!
   joinBuffer ??= allocate(maxKafkaBatchBytes)

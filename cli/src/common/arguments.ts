@@ -126,7 +126,7 @@ export function headerOf(text: string): [name: string, value: string] {
   throw new UsageError(`--header must be NAME=VALUE, not ${text}`)
 }
 
-/** Checks the name of a group that may be a Kafka group. */
+/** Throws unless the name is valid for a native group or a Kafka group, which allows more names. */
 export function checkAnyGroup(name: string): void {
   if (validKafkaGroupName(name)) return
   throw new UsageError(`${JSON.stringify(name)} is not a valid group name; use ${anyGroupNameRule}`)

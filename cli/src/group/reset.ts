@@ -78,7 +78,8 @@ async function runReset(group: string, name: string, options: ResetOptions): Pro
     if (wish.to === 'latest') wish = { ...wish, to: { offsets } }
   }
   const done = await reset(dryRun)
-  // A table takes its columns from its first row, but a partition without a committed offset lacks some fields.
+  // Give every row all fields. A table takes its columns from its first row, and a partition without a committed offset
+  // lacks some fields.
   const rows = done.partitions.map(({ partition, from, to, repeated, skipped }) => {
     return { partition, from, to, repeated, skipped }
   })

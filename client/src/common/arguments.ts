@@ -135,7 +135,9 @@ export function checkFunction(name: string, value: unknown, hint = ''): void {
     throw invalid(`${name} is ${shown(value)}, not a function${hint}`)
 }
 
-/** Checks the name of a group that may be a Kafka group. */
+/**
+ * Returns the name if it is valid for a native group or a Kafka group, which allows more names. Otherwise it throws.
+ */
 export function anyGroupName(group: unknown): string {
   if (typeof group === 'string' && validKafkaGroupName(group)) return group
   throw invalid(`group is ${shown(group)}; a group name must have ${anyGroupNameRule}`)

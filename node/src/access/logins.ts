@@ -137,7 +137,7 @@ export class Logins {
   ): { readonly result: LoginResult; readonly serverFinal: string } {
     const { mode, table } = this.#guard.current
     const { user: name, salt } = challenge
-    // The salt differs if the user has changed since the challenge, and even the right password would then fail.
+    // Give no verdict if the user's salt has changed since the challenge, because even the right password would fail.
     if (table === undefined || salt !== this.#scramSalt(name))
       return { result: 'unchecked', serverFinal: '' }
     if (mode === 'open') return { result: 'refused', serverFinal: '' }

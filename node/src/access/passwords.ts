@@ -160,7 +160,10 @@ export class Passwords {
     }
   }
 
-  /** Returns a user's salt, or `withoutPassword`. Both passwords of a rotation share it, so one hash checks both. */
+  /**
+   * Returns the salt of a user's password, or `withoutPassword` if there is no password. During a rotation, the old and
+   * the new password share the salt, so one hash checks both.
+   */
   saltOf(name: string, withoutPassword: string = noSalt): string {
     for (const { verifier } of this.#credentialsOf(name)) {
       if (verifier.kind === 'password') return verifier.salt

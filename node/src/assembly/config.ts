@@ -274,7 +274,7 @@ function checkKafkaPort({ kafkaListen }: ServerConfig, door: string, other: Host
   )
 }
 
-/** Refuses an address that begins with a Kafka listener name, as in `PLAINTEXT://host:9092`. Returns any other. */
+/** Returns the address unchanged, but refuses one with a Kafka listener name, such as `PLAINTEXT://host:9092`. */
 function refuseListenerName(given: unknown): unknown {
   const [prefix] = /^\w+:\/\//.exec(String(given)) ?? []
   return prefix ? refuse(`${given} is not host:port; leave out ${prefix}`) : given

@@ -272,7 +272,7 @@ const kafkaName = s.satisfying(s.text, validKafkaGroupName, 'the name of a Kafka
 /** The commands that add a Kafka group to the name space of groups, and remove it. They need feature level 7. */
 export const kafkaGroupSchemas = [
   withKind('register-kafka-group', { name: kafkaName, topicId }),
-  // Without `topicId`, the group is removed at all its topics.
+  // Without `topicId`, the group is unregistered from all its topics.
   withKind('unregister-kafka-group', { name: kafkaName, topicId: s.optional(topicId) }),
 ] as const
 

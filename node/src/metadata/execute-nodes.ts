@@ -214,7 +214,7 @@ export function removeNode(state: MetadataState, { nodeId }: RemoveNode): Execut
   const left = stayingNodes(state).length - 1
   if (left === 0) return refused('QUORATE_NOT_ENOUGH_NODES', `${nodeId} is the last node`)
   for (const { name, partitions, altered } of state.topics.values()) {
-    // The planner gives `$kafka` fewer replicas when the cluster shrinks.
+    // `$kafka` never prevents a removal, because the planner lowers its number of replicas when the cluster shrinks.
     if (name === kafkaTopicName) continue
     const replicas = Math.max(
       altered?.replicas ?? 0,

@@ -1,5 +1,5 @@
 // The metadata of Kafka consumer groups. Their members and offsets are stored in the topic `$kafka`. The metadata only
-// reserves a group's name, and gives the group a record at each topic for which it has committed offsets, so that the
+// reserves a group's name, and has a `GroupRecord` for each topic in which the group has committed offsets, so that the
 // partitions can keep cursors for it. The functions do no IO.
 import { kafkaTopicName } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
@@ -27,7 +27,10 @@ export function refusedForKafka(name: string): Execution {
   return refused('QUORATE_INVALID_ARGUMENT', detail)
 }
 
-/** Returns the result of a registration that is refused or changes nothing, and otherwise undefined. */
+/**
+ * Checks a registration without applying it. Returns the result if it is refused or already exists, and undefined if it
+ * has to be applied.
+ */
 export function registrationWithoutChange(
   { groups, topics }: MetadataState,
   name: string,
@@ -53,7 +56,8 @@ export function executeRegistration(
   const { groups } = state
   const known = groups.all.get(name)
   const group: Group = known ?? { name, paused: false, consumed: [], protocol: 'kafka' }
-  // Every record needs delivery settings. These have no effect, and are the closest to how a Kafka consumer behaves.
+  // A `GroupRecord` must have `from`, `orderBy` and `retry`. They have no effect on a Kafka group, so use the values
+  // that describe a Kafka consumer best.
   const record: GroupRecord = {
     id: entry.index,
     name,

@@ -1,5 +1,6 @@
-// Deletes the oldest records of a partition for a client, by logging a higher floor (parts/floor.ts). A request is
-// answered once the floor is applied. Repeating it does no harm, so a client repeats it if the leader steps down.
+// Serves Kafka's DeleteRecords at a partition's leader. It writes a log entry that raises the floor, the first offset
+// that clients can read (parts/floor.ts), and answers once that entry is applied. The request is idempotent, so a
+// client can retry it if the leader steps down.
 import { limits } from '../limits/limits.ts'
 import type { EntryRun } from '../replication/entry-run.ts'
 import { encodeLogStart } from '../replication/log-start.ts'
@@ -23,7 +24,8 @@ export class FloorService implements LeaderService {
   }
 
   raise(command: DeleteRecordsCommand): void {
-    // A deposed leader knows an old end, so it would refuse valid offsets or delete too little.
+    // Confirm the leadership first. A deposed leader has a stale end offset, so it would refuse valid
+    // offsets or delete too little.
     this.#positions.confirm((isConfirmed) => {
       const { gaps, nextOffset } = this.#leadership.machine
       const offset = command.below === 'latest' ? nextOffset : gaps.after(command.below)

@@ -30,7 +30,10 @@ export interface WriteCommand {
   /** Set for a bundle that has named records, because they may change schedules. */
   readonly author?: ScheduleAuthor | undefined
   readonly caller?: Caller
-  /** True if the sender bounds the total size of such writes itself, so that a full write queue accepts them too. */
+  /**
+   * True if the sender applies its own backpressure (handlers/kafka/write-window.ts). The partition then accepts the
+   * write even if its write queue is full.
+   */
   readonly isFlowControlled?: boolean
   respond(result: WriteResult): void
 }

@@ -34,7 +34,9 @@ export interface RetentionInput {
   readonly retentionMs: number
   /** The size limit, or -1 for none. */
   readonly retentionBytes: number
-  /** A client has deleted the records below this offset, so they are due whatever the limits say. */
+  /**
+   * The offset below which a client has deleted the records. Their segments can be removed whatever their age or size.
+   */
   readonly deletedBelow?: number
   /** The cluster time, or undefined if it cannot be trusted. Nothing is then deleted by age. */
   readonly nowMs: number | undefined

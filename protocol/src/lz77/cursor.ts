@@ -1,7 +1,7 @@
 // The part of decoding that snappy and LZ4 share. Both formats are a series of literals, which are copied from the
-// input, and matches, which repeat earlier output. The cursor checks every bound, so the formats only parse.
+// input, and matches, which repeat earlier output. The cursor does all bounds checks for snappy.ts and lz4.ts.
 
-/** The amount of input and output after which a decoder pauses. That takes about a millisecond. */
+/** A decoder yields after it has read and written this many bytes in total. One such step takes about a millisecond. */
 const stepBytes = 256 * 1024
 /** Up to this length, copying in a loop is faster than a call into native code. */
 const loopCopyBytesMax = 32
@@ -12,7 +12,7 @@ export type DecoderSteps<Result = void> = Generator<void, Result, void>
 export class Lz77Cursor {
   /** The position of the next input byte. Invariant: `position <= end`. */
   position = 0
-  /** The end of the current block, or of the input between blocks. */
+  /** The input position at which reading must stop: the end of the current block or, outside a block, of the input. */
   end: number
   /** The number of bytes of output so far. */
   written = 0
@@ -37,7 +37,7 @@ export class Lz77Cursor {
     return this.end - this.position
   }
 
-  /** Returns true, once for each step, when the decoder should yield. */
+  /** Returns true if the decoder has processed another `stepBytes` and should yield. The next step then begins. */
   endsStep(): boolean {
     if (this.position + this.written < this.#pauseAt) return false
     this.#pauseAt = this.position + this.written + stepBytes
@@ -91,7 +91,10 @@ export class Lz77Cursor {
     else for (let at = 0; at < length; at += 1) output[to + at] = input[from + at]!
   }
 
-  /** Repeats the output from `distance` bytes back. A match that is longer than that repeats its own output. */
+  /**
+   * Appends `length` bytes, copied from `distance` bytes back in the output. If `length` exceeds `distance`, those last
+   * `distance` bytes are repeated as a pattern.
+   */
   match(distance: number, length: number): void {
     const from = this.written - distance
     if (distance === 0 || from < this.windowStart)
@@ -103,7 +106,8 @@ export class Lz77Cursor {
       for (let at = 0; at < length; at += 1) output[to + at] = output[from + at]!
       return
     }
-    // Each copy doubles the part that the next one can use.
+    // Copy in rounds, because the match may overlap its own output. Each round copies only bytes that are already
+    // written, so it can copy twice as many as the round before.
     for (let done = 0; done < length; done += distance + done)
       output.copyWithin(to + done, from, from + Math.min(distance + done, length - done))
   }

@@ -29,7 +29,8 @@ function* readFrame(cursor: Lz77Cursor): DecoderSteps {
   const flags = cursor.byte()
   if (flags >> 6 !== 1) throw new RangeError(`the frame has the unknown version ${flags >> 6}`)
   if (flags & flag.dictionary) throw new RangeError('the frame needs a dictionary')
-  // A block has at most 4 MiB, which also limits the time that one match can take.
+  // Bits 4 to 6 of the next byte encode the maximum decompressed size of a block, up to 4 MiB. Enforcing that size also
+  // bounds how long one match can block the event loop, because a match is copied without yielding.
   const blockBytesMax = 256 << (2 * ((cursor.byte() >> 4) & 7))
   cursor.skip(flags & flag.contentSize ? 9 : 1)
   cursor.windowStart = cursor.written
@@ -46,7 +47,7 @@ function* readFrame(cursor: Lz77Cursor): DecoderSteps {
   if (flags & flag.contentChecksum) cursor.skip(4)
 }
 
-/** Reads sequences for one step. Returns true at the end of the block. */
+/** Decodes sequences. Returns true at the end of the block, or false if the decoder should yield first. */
 function readSequences(cursor: Lz77Cursor): boolean {
   while (!cursor.endsStep()) {
     const token = cursor.byte()
@@ -58,7 +59,10 @@ function readSequences(cursor: Lz77Cursor): boolean {
   return false
 }
 
-/** Completes a length from the token. If that is 15, the following bytes are added, up to the first one below 255. */
+/**
+ * Reads the length of a literal or a match, given its four bits from the token. The value 15 means that further bytes
+ * are added to it, up to and including the first one below 255.
+ */
 function readLength(cursor: Lz77Cursor, inToken: number): number {
   if (inToken < 15) return inToken
   for (let length = inToken; ; ) {

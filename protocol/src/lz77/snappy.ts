@@ -7,7 +7,10 @@
 
 import type { DecoderSteps, Lz77Cursor } from './cursor.ts'
 
-/** No valid raw block begins with these bytes, because its first element would be a match. */
+/**
+ * The first bytes of the xerial framing. They cannot be confused with a raw block, where they would encode a match
+ * before there is any output to repeat.
+ */
 const xerialMagic = [0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00]
 const xerialHeaderBytes = 16
 
@@ -46,7 +49,7 @@ function readPlainLength(cursor: Lz77Cursor): number {
   throw new RangeError('the length of a block has more than five bytes')
 }
 
-/** Reads elements for one step. Returns true at the end of the block. */
+/** Decodes elements. Returns true at the end of the block, or false if the decoder should yield first. */
 function readElements(cursor: Lz77Cursor): boolean {
   while (cursor.remaining > 0) {
     if (cursor.endsStep()) return false

@@ -18,7 +18,9 @@ export interface KafkaShare {
   readonly partitions: readonly number[]
 }
 
-/** An offset, and the metadata that identifies its commit within the run. The offset is -1 if nothing is committed. */
+/**
+ * A committed offset, or -1 for none. Each commit has a unique `metadata` string, by which the ledger identifies it.
+ */
 export interface KafkaCommitted {
   readonly offset: number
   readonly metadata: string

@@ -14,7 +14,8 @@ export class KafkaWitness {
   of(node: string, other: Witness | undefined): Witness {
     return {
       serving: (context, handler) => {
-        // Read the old process's metadata first, because the new one may apply entries before it has loaded its own.
+        // Collect the group ids before replacing the context of a restarted node. The new process may apply partition
+        // entries before it has loaded the metadata.
         this.#learnGroups()
         this.#nodes.set(node, context)
         return other?.serving(context, handler) ?? handler

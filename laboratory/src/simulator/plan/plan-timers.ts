@@ -36,5 +36,8 @@ export const tameTimers: PlanTimers = {
   valueBytes: 32,
 }
 
-/** The size of a WAL file where a schedule can have many overdue ticks. Their entries exceed the files of most fault plans. */
+/**
+ * The size of a WAL file in fault plans in which a schedule can have many overdue ticks. The log entries of those ticks
+ * would not fit into the small WAL files that most fault plans use.
+ */
 export const tickWalFileBytes: number = 2 * 1024 * 1024

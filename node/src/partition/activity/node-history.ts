@@ -206,7 +206,8 @@ export class NodeHistory {
       meter.addLags(machine, lags, nowMs, (id) => this.#dependencies.oldestMs(id, meter.shard))
     }
     for (const { id, protocol } of metadata.groupsOfTopic(topicId)) {
-      // A Kafka group has no cursor where it has not committed. Its lag there is known to be 0.
+      // Count all these partitions as measured for a Kafka group. Those in which it has not committed have no cursor,
+      // and add nothing to its lag.
       if (protocol === 'kafka')
         lags.set(id, { ...(lags.get(id) ?? noLag), partitions: current.length })
     }

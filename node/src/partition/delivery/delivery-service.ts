@@ -273,7 +273,7 @@ export class DeliveryService implements LeaderService, LedPartition {
     this.#revision = revision
     const stored = machine.part(cursors)
     for (const [groupId, { group }] of this.#groups) {
-      // The loops below would miss a removed Kafka group that has no cursor.
+      // Drop the Kafka groups that have been removed. The loops below would miss one that has no cursor.
       if (group.protocol === 'kafka' && metadata.groupById(groupId) === undefined)
         this.#drop(groupId)
     }

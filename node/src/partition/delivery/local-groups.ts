@@ -57,7 +57,7 @@ export interface LocalGroups {
 export interface LedGroup {
   readonly group: GroupRecord
   readonly partition: number
-  /** Present for a Kafka group. */
+  /** Keeps the cursor equal to the group's committed offset. Only a Kafka group has it. */
   readonly mirror?: MirroredCursor | undefined
   /** The leader's term. If two nodes answer for one partition, the one with the higher term is right. */
   readonly term: number

@@ -13,7 +13,7 @@ export interface MirroredOffset {
   /** The committed offset, which may lie outside the log. It is negative if the group has committed none. */
   readonly offset: number
   readonly hasMembers: boolean
-  /** The index that `$kafka` had applied when the offset was read. */
+  /** The applied log index of `$kafka` when the offset was read. It lets the partition recognize stale updates. */
   readonly index: number
 }
 
@@ -24,7 +24,10 @@ export class MirroredCursor {
   readonly #writer: CursorWriter
   readonly #flow: Flow
   readonly #groupId: number
-  /** The highest `index` so far. A lower one comes from a delayed request or a deposed coordinator. */
+  /**
+   * The highest `MirroredOffset.index` so far. An update with a lower one is refused, because it was delayed or comes
+   * from a deposed coordinator.
+   */
   #index = 0
   /** Whether the cursor exists once all changes that were given to the writer are applied. */
   #willExist: boolean
@@ -79,7 +82,7 @@ export class MirroredCursor {
       this.#writer.add({ kind: 'start', groupId, offset })
     else if (hasMembers && host.logTimeMs() - cursor.seenMs >= limits.groupSeenMs)
       this.#writer.add({ kind: 'seen', groupId })
-    // A new cursor starts counting the records that the group loses to retention.
+    // For a new cursor, start counting the records that retention deletes before the group has consumed them.
     if (cursor === undefined) this.#writer.add({ kind: 'count', groupId, offset: 0 })
     this.#willExist = true
     const consumed = cursor === undefined ? 0 : openBelow(cursor, offset)

@@ -59,7 +59,7 @@ export function memberShareOf(
   team: Team,
   partitions: number,
 ): number | undefined {
-  // Kafka consumers report no handler times.
+  // There is no estimate for a Kafka group, because its consumers do not report how long a record takes.
   if (led.group.protocol === 'kafka') return undefined
   if (team.handlerMs === undefined && team.concurrency > 0) return undefined
   const { paused, orderBy } = led.group

@@ -110,7 +110,8 @@ export class Inspection {
    */
   endOf(offset: number): StateHere & { readonly state: RecordState } {
     const { endings, moved } = this.cursor
-    // A Kafka group has a cursor with `endings` only where it has committed, and a commit covers all records below it.
+    // For a Kafka group, `endings` is set only if the group has committed in this partition. The record is then below
+    // the committed offset, and so is settled. Without a commit, it counts as not consumed yet.
     if (this.#group.group.protocol === 'kafka') return { state: endings ? 'settled' : 'ready' }
     if (endings === undefined) return { state: this.#group.isCounting ? 'unknown' : 'settled' }
     const ending = endingAt(endings, offset)

@@ -7,7 +7,8 @@
 //   CompletingRebalance → Stable               The group leader sends the assignments. This is logged.
 //   CompletingRebalance, Stable → PreparingRebalance   A member joins, changes its protocols, leaves or expires.
 //
-// The machine answers as if logging were immediate. Its caller holds each answer back until the log has caught up.
+// "Logged" means written to the replicated log of `$kafka`. The machine does not wait for such a write before it
+// answers. Its caller, coordinator-service.ts, holds each answer back until the write is committed and applied.
 
 import { Buffer } from 'node:buffer'
 import type {
@@ -71,7 +72,10 @@ export class ClassicGroup {
   readonly #pendingIds = new Map<string, number>()
   #state: KafkaGroupState
   #current: Omit<Generation, 'members'>
-  /** The generation with which the next coordinator would continue, and the memory that its members take. */
+  /**
+   * The last generation that was written to the log, and the memory that its members take. After a failover, the next
+   * coordinator continues from this generation.
+   */
   #logged: Generation
   #loggedBytes: number
   /** The deadline for the current phase of a rebalance: first for all JoinGroup requests, then for all SyncGroup requests. */
@@ -79,7 +83,7 @@ export class ClassicGroup {
   /** A group that was empty waits for more members until this time, like Kafka's `group.initial.rebalance.delay.ms`. */
   #initialDelayEndMs: number | undefined
   #dueMs = Infinity
-  /** True until this coordinator starts its first rebalance of the group. */
+  /** True while the group is in the generation that this coordinator has loaded, which is until its next rebalance. */
   #isInherited = true
 
   /** Continues with a logged generation, and restarts the session timeouts of its members. */
@@ -99,7 +103,7 @@ export class ClassicGroup {
   get protocolType(): string {
     return this.#current.protocolType
   }
-  /** `tick` has nothing to do before this time. */
+  /** The earliest time at which a timeout can expire. `tick` need not be called before then. */
   get dueMs(): number {
     return this.#dueMs
   }
@@ -156,7 +160,10 @@ export class ClassicGroup {
     }
   }
 
-  /** Extends a session, and returns an error code. It logs nothing, so it may be called outside a turn. */
+  /**
+   * Handles Heartbeat: extends the member's session, and returns an error code. It writes nothing to the log, so it may
+   * be called outside `CoordinatorService.propose`.
+   */
   heartbeat(request: KafkaMembership): number {
     const member = this.#inGeneration(request)
     if (typeof member === 'number') return member
@@ -164,7 +171,10 @@ export class ClassicGroup {
     return this.#state === 'PreparingRebalance' ? REBALANCE_IN_PROGRESS : NONE
   }
 
-  /** Returns the error code for a commit. PreparingRebalance allows commits, because members commit before they rejoin. */
+  /**
+   * Checks whether the sender may commit offsets, and returns an error code. Commits are allowed in PreparingRebalance,
+   * because members commit before they rejoin.
+   */
   admitCommit(request: KafkaMembership): number {
     if (request.generationId < 0 && this.#state === 'Empty') return NONE
     const member = this.#inGeneration(request)
@@ -174,7 +184,10 @@ export class ClassicGroup {
     return NONE
   }
 
-  /** Removes members, and returns an error code for each. An operator may name a static member without its id. */
+  /**
+   * Handles LeaveGroup, and returns an error code for each member. Admin tools may name a static member by its
+   * `group.instance.id` alone.
+   */
   leave(names: readonly KafkaMemberName[]): number[] {
     const codes = names.map((name) => {
       if (this.#pendingIds.delete(name.memberId)) return NONE
@@ -189,7 +202,7 @@ export class ClassicGroup {
     return codes
   }
 
-  /** Acts on the timeouts that have passed. */
+  /** Removes the members and pending ids that have timed out, and ends a rebalance phase whose deadline has passed. */
   tick(): void {
     const nowMs = this.#host.nowMs()
     for (const [id, untilMs] of this.#pendingIds) if (untilMs <= nowMs) this.#pendingIds.delete(id)
@@ -316,8 +329,8 @@ export class ClassicGroup {
   }
 
   /**
-   * Gives a restarted static member its new id, which fences the old one. Its metadata is not compared, because that
-   * lists the partitions that a consumer owns, and so differs after a restart.
+   * Gives a restarted static member its new member id, which fences the old one. Unlike in `#rejoin`, changed protocol
+   * metadata causes no rebalance. It lists the partitions that the consumer owns, and so differs after a restart.
    */
   #replace(member: LiveMember, record: AssignedMember, version: number, answer: AnswerJoin): void {
     const { leader, protocolName } = this.#current
@@ -399,7 +412,7 @@ export class ClassicGroup {
       !members.every(hasJoined)
     if (expectsMore && !isOver && members.length > 0) return
     this.#initialDelayEndMs = undefined
-    // A static member that is late keeps its place until its session ends.
+    // Remove the dynamic members that have not rejoined in time. A static member stays until its session times out.
     for (const member of members)
       if (!hasJoined(member) && member.record.groupInstanceId === null) this.#remove(member)
     const joined = members.filter(hasJoined)
@@ -416,7 +429,7 @@ export class ClassicGroup {
   }
 
   #nextGeneration(leader: string, protocolName: string): void {
-    // Kafka's generation id is a signed 32-bit number, and a negative one stands for no generation.
+    // Wrap around to 1, because Kafka's generation id is an int32, and a negative one stands for no generation.
     const generationId = (this.#current.generationId % 0x7fffffff) + 1
     this.#current = { ...this.#current, generationId, leader, protocolName }
   }
@@ -500,7 +513,7 @@ export class ClassicGroup {
     this.#dueIn(member.record.sessionTimeoutMs)
   }
 
-  /** Returns the time at which a delay ends, and makes `tick` due by then. */
+  /** Returns the time `delayMs` from now, and lowers `dueMs` so that `tick` is called by then. */
   #dueIn(delayMs: number): number {
     const atMs = this.#host.nowMs() + delayMs
     this.#dueMs = Math.min(this.#dueMs, atMs)

@@ -41,9 +41,9 @@ interface Queued {
 interface Turn {
   /** The outcomes by the number of their request. */
   readonly answers: Map<number, CallResult<unknown>>
-  /** The idle groups that the changes delete. */
+  /** The idle groups that this turn has evicted. They are reported once its entries are applied. */
   readonly evicted: string[]
-  /** The size of the changes. */
+  /** The encoded size of the changes that this turn has written to the log. */
   byteLength: number
   /** The index of the last entry, which is known when the turn has ended. */
   index: number
@@ -57,13 +57,13 @@ export class CoordinatorService implements LeaderService {
   readonly #local: LocalCoordinator
   readonly #metadata: () => MetadataMachine
   readonly #event: TellEvent
-  /** The directory is loaded in the first turn. */
+  /** All groups with their offsets. It is undefined until the first turn loads them. */
   #groups: GroupDirectory | undefined
   #requests = 0
   readonly #queued: Queued[] = []
   /** The callbacks of all unanswered requests, whether they wait for their turn, for other members or for an entry. */
   readonly #unanswered = new Map<number, Respond<unknown>>()
-  /** Set while `propose` runs. */
+  /** The current turn and the log entry that it is building. It is set only while `propose` runs. */
   #running: { readonly turn: Turn; readonly draft: CompoundDraft } | undefined
   /** The turns whose entries are not applied yet, oldest first. */
   readonly #proposed: Turn[] = []
@@ -83,7 +83,10 @@ export class CoordinatorService implements LeaderService {
     this.#activate()
   }
 
-  /** A view for reports, which costs no log entry. It may be out of date, or show changes that never commit. */
+  /**
+   * A read-only view of the groups, for reports. Unlike `ask`, it writes no log entry, so it may be out of date, or
+   * show changes that never commit.
+   */
   get groups(): Pick<GroupDirectory, 'describe'> | undefined {
     return this.#groups
   }
@@ -123,8 +126,9 @@ export class CoordinatorService implements LeaderService {
   }
 
   /**
-   * Handles a heartbeat without a log entry, and returns true if it has succeeded. Otherwise the caller must repeat it
-   * through `ask`, so that a deposed coordinator cannot make a member rejoin.
+   * The fast path for heartbeats, which writes no log entry. Returns true if the heartbeat has succeeded. Otherwise the
+   * caller must repeat it through `ask`, which confirms the leadership. An error from a deposed coordinator would make
+   * the member rejoin needlessly.
    */
   acceptsHeartbeat(group: string, request: KafkaMembership): boolean {
     return this.#groups?.heartbeat(group, request) === kafkaErrors.NONE
@@ -134,7 +138,7 @@ export class CoordinatorService implements LeaderService {
     this.tick()
   }
 
-  /** Called periodically. */
+  /** Schedules a turn that cleans up obsolete offsets and groups. It is called periodically. */
   tick(): void {
     this.#activate()
     this.#isSweepDue = true
@@ -158,7 +162,7 @@ export class CoordinatorService implements LeaderService {
     this.#running = undefined
     this.#leadership.wakeAt(Math.ceil(groups.dueMs / timerStepMs) * timerStepMs)
     if (turn.byteLength === 0 && turn.answers.size === 0) return
-    // A turn without changes writes an empty entry.
+    // Write an empty entry if the turn has changed nothing. Its commit confirms that this node is still the leader.
     if (turn.byteLength === 0) draft.reserve(0)
     turn.index = draft.index
     draft.seal()
@@ -182,7 +186,10 @@ export class CoordinatorService implements LeaderService {
     for (const request of this.#unanswered.keys()) this.abandon(request)
   }
 
-  /** Runs a request. Its `answer` refers to it only by number, so `abandon` frees its memory even while a member waits. */
+  /**
+   * Runs a request, unless too many changes are uncommitted. A waiting member can keep the `answer` callback for
+   * minutes. The callback therefore captures only the request's number, so that `abandon` can free the request.
+   */
   #run(groups: GroupDirectory, { request, work }: Queued): void {
     if (this.#proposedBytes > limits.uncommittedBytesMax)
       this.#current.turn.answers.set(request, { error: overloaded() })

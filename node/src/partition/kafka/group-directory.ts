@@ -32,7 +32,7 @@ export interface GroupDirectoryHost {
   /** The stored state, which includes every change that was passed to `log`. */
   readonly stored: StoredKafkaGroups
   log(change: KafkaChange): void
-  /** Reports that the changes which were just logged have deleted an idle group. */
+  /** Reports that an idle group has been evicted. Its deletion has been passed to `log`, but is not committed yet. */
   evicted(group: string): void
   nowMs(): number
   logTimeMs(): number
@@ -73,7 +73,7 @@ export class GroupDirectory {
       )
   }
 
-  /** `tick` has nothing to do before this time. */
+  /** The earliest time at which a timeout can expire in any group. `tick` need not be called before then. */
   get dueMs(): number {
     return this.#dueMs
   }
@@ -261,7 +261,7 @@ export class GroupDirectory {
     return this.#host.stored.unchangedForMs(name, this.#host.logTimeMs())
   }
 
-  /** Returns undefined if there is no room for another group. */
+  /** Returns the group, and creates it if necessary. Returns undefined if that would exceed `kafkaGroupsMax`. */
   #findOrCreate(name: string): Group | undefined {
     const hasRoom = this.#groups.size < limits.kafkaGroupsMax
     return this.#groups.get(name) ?? (hasRoom ? this.#create(name, noGeneration) : undefined)
@@ -283,7 +283,7 @@ export class GroupDirectory {
     return group
   }
 
-  /** Runs a step that can change a group's members, and updates the totals. */
+  /** Runs a call that can change a group's members, and then updates `#memoryBytes` and `#dueMs`. */
   #step<Result>({ name, machine }: Group, step: (machine: ClassicGroup) => Result): Result {
     const beforeBytes = machine.memoryBytes
     const result = step(machine)

@@ -6,11 +6,11 @@ import { required } from '../../observe/invariants.ts'
 import { type AssignedMember, memberBytes } from '../parts/kafka-change.ts'
 
 export interface LiveMember {
-  /** What the next generation will log about the member. Only `MemberSet.update` may replace it. */
+  /** The member's durable fields, which are stored with each generation. Only `MemberSet.update` may replace them. */
   record: AssignedMember
-  /** When the session was last extended. It does not expire while the member waits for an answer. */
+  /** When the member's session was last extended. A session does not expire while a JoinGroup or SyncGroup waits. */
   heardMs: number
-  /** True from the start of a generation until the member asks for its assignment. */
+  /** True from the start of a generation until the member sends SyncGroup. */
   owesSync: boolean
   /** The callbacks of the member's waiting JoinGroup or SyncGroup request. Invariant: at most one is set. */
   answerJoin?: ((reply: KafkaJoinReply) => void) | undefined

@@ -143,7 +143,10 @@ export class PartitionMachine {
   get logStart(): RollPoint {
     return this.#log.logStart
   }
-  /** The first offset that can be read by position. Groups may still get their unsettled records below it. */
+  /**
+   * The first offset that a fetch can read: the start of the log, or a later offset set by DeleteRecords. A native
+   * group may still receive its unsettled records below it.
+   */
   get readableFrom(): number {
     const deletedBelow = this.#placeOf(floor) === -1 ? 0 : this.part(floor).offset
     return Math.max(this.#log.logStart.offset, deletedBelow)

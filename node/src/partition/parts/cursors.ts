@@ -166,7 +166,7 @@ export class Cursors implements Part<void> {
     if (change.kind === 'progress')
       this.onProgress?.(groupId, countIn(change.settled), change.failures.length)
     else if (change.kind === 'start') {
-      // A `start` that moves a cursor forward mirrors the commit of a Kafka group.
+      // Report the skipped records as progress. A `start` moves an existing cursor forward when a Kafka group commits.
       const cursor = this.get(groupId)
       if (cursor !== undefined) this.onProgress?.(groupId, openBelow(cursor, change.offset), 0)
     }

@@ -34,7 +34,7 @@ export interface Generation {
   readonly members: readonly AssignedMember[]
 }
 
-/** `topicId` is the id in the metadata log, so a topic that is created again does not inherit offsets. */
+/** A group's committed offset in one partition. It names the topic by id, so a recreated topic does not inherit it. */
 export interface CommittedOffset extends PartitionName {
   readonly offset: number
   readonly leaderEpoch: number

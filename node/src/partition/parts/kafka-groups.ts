@@ -91,7 +91,7 @@ export class StoredKafkaGroups extends TabledPart {
     return this.#offsets.values()
   }
 
-  /** The size that `kafkaOffsetBytesMax` limits. */
+  /** The total size of the offsets of all groups, which `kafkaOffsetBytesMax` limits. */
   get offsetBytes(): number {
     return this.#offsets.byteLength
   }
@@ -135,7 +135,10 @@ export class StoredKafkaGroups extends TabledPart {
     }
   }
 
-  /** Empties all groups at a restore. A member in the backup may have lost its partitions since, so it must rejoin. */
+  /**
+   * Applies an entry. A restore entry removes the members of all groups, so that they must rejoin. Their partitions may
+   * have been assigned to others since the backup.
+   */
   override apply(step: PartStep): void {
     super.apply(step)
     if (step.restore === undefined) return

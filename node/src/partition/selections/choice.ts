@@ -84,7 +84,7 @@ export function findChoice(
         if ('error' in answer) done({ error: new QuorateError(answer.error) })
         else then(answer.offset)
       }
-      // The group keeps its unsettled records when a client deletes them from the partition.
+      // Search the records that DeleteRecords has hidden too, because the group still receives the unsettled ones.
       findPosition(leadership, { timeMs }, found, { includesDeleted: true })
     }
   }

@@ -49,7 +49,7 @@ export const backoffMs = 100
 /** The longest time by which a request is delayed. */
 export const lateMsMax = 2_500
 const lateDelaysMs = [20, 200, 1_000, lateMsMax]
-/** After the faults, clients wait at least this long, so that a slow cluster is not mistaken for a stuck one. */
+/** The minimum request timeout once the faults are over, so that a slow cluster is not mistaken for a stuck one. */
 const calmTimeoutMs = 10_000
 const connectTimeoutMs = 1_000
 
@@ -193,7 +193,10 @@ export class SimulatedKafkaClient {
     return connection
   }
 
-  /** Returns the partitions by their leader's address. Like kafkajs, it accepts metadata that is older than its own. */
+  /**
+   * Returns the partitions, grouped by their leader's address. Like kafkajs, it ignores leader epochs, so a stale
+   * Metadata response can replace a newer one.
+   */
   *leaders(): Task<ReadonlyMap<string, readonly number[]>> {
     if (this.host.monotonicMs() < this.#refreshAtMs) return this.#leaders
     const connection = yield* this.connect(this.#anyNode())

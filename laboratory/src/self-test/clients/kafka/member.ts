@@ -63,7 +63,7 @@ export class SimulatedKafkaMember {
     const status = yield* group.heartbeat(client, this.#membership)
     this.#react(status)
     if (status !== 'NONE' && status !== 'REBALANCE_IN_PROGRESS') return
-    // Check the offsets at a new coordinator first, because the next commit would hide one that the failover lost.
+    // After a failover, fetch the offsets so that the ledger checks them. The next commit would hide a lost one.
     const { address } = yield* client.coordinator(group.name)
     if (address !== this.#checkedCoordinator) yield* group.fetchOffsets(client)
     this.#checkedCoordinator = address

@@ -52,7 +52,9 @@ const sequenceErrors: KafkaStatus[] = ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_
 const firstNumber = 2_000
 
 export class SimulatedKafkaProducer {
-  /** The partitions that must still acknowledge a batch. After the faults, no others get new batches. */
+  /**
+   * The partitions that have not acknowledged a batch since `sendLast`. After the faults, only these get new batches.
+   */
   readonly #owed = new Set<number>()
   /** The partitions that may have lost acknowledged batches in a restore, which justifies one sequence error. */
   readonly #restored = new Set<number>()
