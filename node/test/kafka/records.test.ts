@@ -231,6 +231,19 @@ describe('Fetch', () => {
     ])
   })
 
+  test('many partitions fill the response in the order of the request', () => {
+    const values = [...'abcdefghij']
+    const { kafka } = start(1, { partitions: values.length })
+    for (const [partition, value] of values.entries()) kafka.produce('t', plain(value), partition)
+    const offsets = values.map((value) => (value === 'c' ? 9 : 0))
+    for (const partitionMaxBytes of [plain('a').byteLength, 2 ** 20]) {
+      const maxBytes = 6 * plain('a').byteLength
+      const results = kafka.fetch('t', offsets, { maxBytes, partitionMaxBytes })
+      expect(valuesOf(results).join()).toBe('a,b,,d,e,f,g,,,')
+      expect(results[2]!.errorCode).toBe(errors.OFFSET_OUT_OF_RANGE)
+    }
+  })
+
   test('a small response does not keep a large read of the log in memory', () => {
     const { kafka } = start(1, { segmentBytes: 2 ** 20 })
     for (let count = 0; count < 300; count += 1)

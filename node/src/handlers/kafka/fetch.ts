@@ -8,7 +8,7 @@ import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { all, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
-import type { LogBrowser } from '../../partition/leader/log-browser.ts'
+import type { LogBrowser, StoredBatch } from '../../partition/leader/log-browser.ts'
 import { isAllowed } from '../common/authorize.ts'
 import { handlerModule, type ReplyTask } from '../common/context.ts'
 import {
@@ -29,6 +29,22 @@ interface Source extends LocalPartition {
   readonly maxBytes: number
 }
 
+interface SourceRead {
+  readonly source: Source
+  readonly batches: readonly StoredBatch[]
+  /** The size of the buffers into which the batches were read from the disk. */
+  readonly readBytes: number
+}
+
+/** The space that is left in a response. `isEmpty` is true until the response has a batch. */
+interface Room {
+  bytes: number
+  isEmpty: boolean
+}
+
+/** Each read loads at least one whole batch, whatever its limit, so their number must be limited too. */
+const concurrentReadsMax = 4
+
 /** The code of an overloaded partition. Consumers do not expect it, so such a partition is reported as empty. */
 const overloaded = kafkaErrors.NOT_ENOUGH_REPLICAS
 
@@ -41,13 +57,17 @@ function* handleFetch(context: PartitionsContext, request: Request): ReplyTask<'
   }
   const room = { bytes: Math.min(maxBytes, limits.kafkaFetchBytesMax), isEmpty: true }
   const results: KafkaFetched[] = []
-  for (const source of sources) {
-    if (typeof source === 'number') results.push(failed(source))
-    else {
-      const fetched = yield* read(request, source, room)
-      // The rights that a dead-letter queue needs depend on its records, which may have arrived during this request.
-      const mayRead = isAllowed(context, request.caller, onTopic('consume', source.topic.name))
-      results.push(mayRead ? fetched : { ...fetched, records: emptyChunks })
+  while (results.length < sources.length) {
+    const next = nextSources(sources, results.length, room)
+    for (const outcome of yield* all(next.map((source) => read(request, source, room)))) {
+      if (typeof outcome === 'number') results.push(failed(outcome))
+      else {
+        const fetched = takeFitting(outcome, room)
+        // The rights that a dead-letter queue needs depend on its records, which may have arrived during this request.
+        const need = onTopic('consume', outcome.source.topic.name)
+        const mayRead = isAllowed(context, request.caller, need)
+        results.push(mayRead ? fetched : { ...fetched, records: emptyChunks })
+      }
     }
   }
   return results
@@ -110,14 +130,25 @@ function* untilChange(client: Caller, sources: readonly (Source | number)[], wai
 }
 
 /**
- * Reads what fits into the response, and takes that from `room`. The first batch of a response is returned whatever its
- * size, so that a consumer always makes progress.
+ * Returns the sources to read concurrently, starting at the index `from`: at least one, and as many as can fill their
+ * limits within `room`. The node can then verify one partition's batches while the disk reads those of the next.
  */
-function* read(
-  request: Request,
-  { log, offset, maxBytes }: Source,
-  room: { bytes: number; isEmpty: boolean },
-): Task<KafkaFetched> {
+function nextSources(
+  sources: readonly (Source | number)[],
+  from: number,
+  room: Room,
+): (Source | number)[] {
+  let wantedBytes = 0
+  return sources.slice(from, from + concurrentReadsMax).filter((source, index) => {
+    if (typeof source !== 'number') wantedBytes += Math.max(0, source.maxBytes)
+    return index === 0 || wantedBytes <= room.bytes
+  })
+}
+
+/** Reads about as much of a partition as fits into the response, or returns an error code. */
+function* read(request: Request, source: Source | number, room: Room): Task<SourceRead | number> {
+  if (typeof source === 'number') return source
+  const { log, offset, maxBytes } = source
   const bytesMax = Math.min(maxBytes, room.bytes)
   const isWanted = offset < log.endOffset && (bytesMax > 0 || room.isEmpty)
   let readBytes = 0
@@ -126,7 +157,16 @@ function* read(
     return request.body.allocate(byteLength)
   }
   const batches = isWanted ? yield* readBatches(log, offset, bytesMax, allocate) : []
-  if (typeof batches === 'number') return failed(batches)
+  return typeof batches === 'number' ? batches : { source, batches, readBytes }
+}
+
+/**
+ * Returns the batches that fit into the response, and subtracts their size from `room`. The first batch of a response is
+ * returned whatever its size, so that a consumer always makes progress.
+ */
+function takeFitting({ source, batches, readBytes }: SourceRead, room: Room): KafkaFetched {
+  const { log, maxBytes } = source
+  const bytesMax = Math.min(maxBytes, room.bytes)
   const pieces: Uint8Array[] = []
   let byteLength = 0
   for (const { payload } of batches) {
