@@ -39,6 +39,8 @@ const coreMs = 30_000
  */
 const orphanMs = 8_000
 const orphanPollMs = 100
+/** Within this time, a shard with a torn write elects a leader or reports the node that it waits for. */
+const reportWaitMs = 15_000
 
 /** A result lists at most this many violations, because further ones rarely add anything. */
 const violationsMax = 10
@@ -165,6 +167,7 @@ class Run {
         'partitions take no writes after healing',
         () => this.#checks.serve() || this.#serveWithAll(),
       ],
+      ['', () => this.#startAwaitedNodes()],
       [
         'the cluster does not become healthy after healing',
         () => this.#checks.becomeHealthy(this.#membership, () => this.#startMoveTargets()),
@@ -191,6 +194,21 @@ class Run {
     this.#checks.checkHistory()
     this.#checks.checkDisks()
     this.#passQuietDay()
+  }
+
+  /**
+   * Starts the absent nodes if any shard reports that it waits for one after a torn write. The later phases also need the
+   * topics of timers, transactions and dead letters. A shard that stops without such a report makes those phases fail.
+   */
+  #startAwaitedNodes(): true {
+    const cluster = this.#cluster
+    const isDecided = () => cluster.leaderlessAfterTornWrite().length === 0
+    if (cluster.away.size === 0 || isDecided()) return true
+    const isWaiting = () =>
+      cluster.leaderlessAfterTornWrite().some((shard) => this.#waiting().has(shard))
+    cluster.waitUntil(() => isDecided() || isWaiting(), reportWaitMs)
+    if (isWaiting()) this.#callBack(isDecided, reportWaitMs)
+    return true
   }
 
   /**

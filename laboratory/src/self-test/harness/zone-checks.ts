@@ -43,27 +43,14 @@ export class ZoneChecks {
         const probes = this.#workload.sends.slice(from)
         simulation.at(endMs - 1, eventClass.fault, () => {
           const stopped = [...probes.keys()].filter((at) => probes[at]!.outcome !== 'acked')
-          const failed = stopped.filter((partition) => !this.#waitsAfterTornWrite(partition))
+          const excused = this.#cluster.leaderlessAfterTornWrite()
+          const failed = stopped.filter((at) => !excused.includes(this.#cluster.keyOf(at) ?? ''))
           if (stopped.length === 0) this.survived += 1
           if (failed.length > 0)
             alarms.push(`no write succeeds while ${target} is lost, in partitions: ${failed}`)
         })
       })
     }
-  }
-
-  /**
-   * Returns true if a replica has found a torn write, and the partition has elected no leader since. The replica in the
-   * lost zone may be the only one that knows whether that write was acknowledged, so the partition must wait for it.
-   */
-  #waitsAfterTornWrite(partition: number): boolean {
-    const { damageEvents, roles } = this.#cluster
-    const shard = this.#cluster.keyOf(partition) ?? ''
-    const electedMs = roles.electionOf(shard)?.atMs ?? Infinity
-    return damageEvents.some(
-      ({ group, detail, atMs = 0 }) =>
-        group === shard && atMs > electedMs && detail === 'entries may never have been written',
-    )
   }
 
   /** Rebalances the cluster, and waits until it has finished and names no avoidable risk. */

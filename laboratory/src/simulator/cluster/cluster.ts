@@ -314,6 +314,17 @@ export class SimulatedCluster implements Aim {
     return key === undefined ? undefined : this.roles.leaderOf(key)
   }
 
+  /**
+   * Returns the shards that have elected no leader since a replica found a torn write. An absent replica may be the only
+   * one that knows whether that write was acknowledged, and then the shard must wait for it.
+   */
+  leaderlessAfterTornWrite(): string[] {
+    return this.damageEvents.flatMap(({ group = '', detail, atMs = 0 }) => {
+      const isTorn = detail === 'entries may never have been written'
+      return isTorn && atMs > (this.roles.electionOf(group)?.atMs ?? 0) ? [group] : []
+    })
+  }
+
   membersOf(shard: TargetShard): readonly string[] {
     if (shard === 'metadata') return this.nodeNames
     const members = this.topic?.members ?? []
