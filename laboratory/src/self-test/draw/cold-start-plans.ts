@@ -2,7 +2,6 @@
 // are off. The nodes return one by one, so that the wrong clock may meet a single right one and no majority decides.
 import fc from 'fast-check'
 import type { Plan, Step } from '../../simulator/plan/plan.ts'
-import { tickWalFileBytes } from '../../simulator/plan/plan-timers.ts'
 
 const [minuteMs, hourMs, yearMs] = [60_000, 3_600_000, 365 * 86_400_000]
 /** The time for which the plan goes on after the last node has returned. */
@@ -43,10 +42,8 @@ export function withColdStart({ provoke: _, ...plan }: Plan): fc.Arbitrary<Plan>
     }
     const others = plan.steps.filter(({ fault }) => !/^\w+-clock$/.test(fault))
     const durationMs = Math.max(plan.workload.durationMs, atMs + lastMs + afterwardsMs)
-    const walFileBytes = Math.max(plan.settings.walFileBytes, tickWalFileBytes)
     return {
       ...plan,
-      settings: { ...plan.settings, walFileBytes },
       workload: { ...plan.workload, durationMs },
       steps: [...others, ...outages, jump],
     }

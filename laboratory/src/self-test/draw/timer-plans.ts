@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import type { FaultName } from '../../simulator/plan/fault-table.ts'
 import type { Plan, Step } from '../../simulator/plan/plan.ts'
 import { sizes } from '../../simulator/plan/plan-menu.ts'
-import type { PlanTimers } from '../../simulator/plan/plan-timers.ts'
+import { type PlanTimers, tickWalFileBytes } from '../../simulator/plan/plan-timers.ts'
 import { withColdStart } from './cold-start-plans.ts'
 import { stepDraft, stepOf } from './steps.ts'
 
@@ -35,6 +35,7 @@ const jumpOfAll: Step = {
   detail: '+5000',
 }
 const jumpsEvery = 3
+const farJumpMs = 30_000
 /** One seed in this many gets a cold start with a wrong clock. */
 const coldStartsEvery = 7
 
@@ -106,5 +107,15 @@ export function withTimers(base: Plan, seed: number): fc.Arbitrary<Plan> {
     const hasRoom = !hasGroups && plan.held === undefined && plan.nodes > 1
     return hasSnapshots && hasRoom ? withSnapshots(whole, timers) : whole
   })
-  return seed % coldStartsEvery === 4 && !plan.combined ? plans.chain(withColdStart) : plans
+  const hasColdStart = seed % coldStartsEvery === 4 && !plan.combined
+  return (hasColdStart ? plans.chain(withColdStart) : plans).map(withRoomForTicks)
+}
+
+/** Enlarges the WAL files of a plan in which a clock jumps so far that many ticks can become overdue together. */
+function withRoomForTicks(plan: Plan): Plan {
+  const isFarJump = ({ fault, detail = '0' }: Step): boolean =>
+    fault === 'jump-clock' && Math.abs(Number(detail)) >= farJumpMs
+  if (!plan.steps.some(isFarJump)) return plan
+  const walFileBytes = Math.max(plan.settings.walFileBytes, tickWalFileBytes)
+  return { ...plan, settings: { ...plan.settings, walFileBytes } }
 }
