@@ -22,8 +22,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-combined': { plansMin: 80, plansMax: 240 },
   // These seeds draw one plan of each kind but `sim-life`.
   'sim-fabric': { plansMin: 9, plansMax: 9 },
-  // These seeds build on every kind but `sim-life`.
-  'sim-timers': { plansMin: 15, plansMax: 40 },
+  // These seeds build on every kind but `sim-life`. With the promising ones, a node receives timers in a snapshot.
+  'sim-timers': { plansMin: 24, plansMax: 90, promisingSeeds: [70, 90] },
   // Odd seeds lose each of three zones in turn, and even seeds change the membership.
   'sim-zones': { plansMin: 6, plansMax: 6 },
   // These seeds draw each of the six scenes, and then build on other kinds.
