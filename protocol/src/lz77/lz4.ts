@@ -47,7 +47,10 @@ function* readFrame(cursor: Lz77Cursor): DecoderSteps {
   if (flags & flag.contentChecksum) cursor.skip(4)
 }
 
-/** Decodes sequences. Returns true at the end of the block, or false if the decoder should yield first. */
+/**
+ * Decompresses the next part of an LZ4 block. Returns true at the end of the block, or false if the caller should let
+ * other work run and then call again.
+ */
 function readSequences(cursor: Lz77Cursor): boolean {
   while (!cursor.endsStep()) {
     const token = cursor.byte()

@@ -49,7 +49,10 @@ function readPlainLength(cursor: Lz77Cursor): number {
   throw new RangeError('the length of a block has more than five bytes')
 }
 
-/** Decodes elements. Returns true at the end of the block, or false if the decoder should yield first. */
+/**
+ * Decompresses the next part of a Snappy block. Returns true at the end of the block, or false if the caller should let
+ * other work run and then call again.
+ */
 function readElements(cursor: Lz77Cursor): boolean {
   while (cursor.remaining > 0) {
     if (cursor.endsStep()) return false

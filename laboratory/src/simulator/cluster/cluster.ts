@@ -316,7 +316,8 @@ export class SimulatedCluster implements Aim {
 
   /**
    * Returns the shards that have elected no leader since a replica found a torn write. An absent replica may be the only
-   * one that knows whether that write was acknowledged, and then the shard must wait for it.
+   * one that knows whether that write was acknowledged, and then the shard must wait for it. The result can also include
+   * a shard whose earlier leader is still running.
    */
   leaderlessAfterTornWrite(): string[] {
     return this.damageEvents.flatMap(({ group = '', detail, atMs = 0 }) => {

@@ -42,7 +42,10 @@ interface Room {
   isEmpty: boolean
 }
 
-/** Each read loads at least one whole batch, whatever its limit, so their number must be limited too. */
+/**
+ * The maximum number of partitions that one request reads at a time. The byte limits alone do not bound its memory,
+ * because each read loads at least one whole batch.
+ */
 const concurrentReadsMax = 4
 
 /** The code of an overloaded partition. Consumers do not expect it, so such a partition is reported as empty. */
@@ -180,7 +183,8 @@ function takeFitting({ source, batches, readBytes }: SourceRead, room: Room): Ka
   // If a gap ends the log, its start is reported. Consumers that read to the end could never reach the gap's end.
   const highWatermark = log.gaps.before(log.endOffset)
   const logStartOffset = Math.min(log.startOffset, highWatermark)
-  // The door limits its memory by the size of the unsent responses, so a response must not refer to a much larger buffer.
+  // Copy the batches if they fill less than half of the read buffers. An unsent response would otherwise keep those
+  // buffers in memory, while only its own size counts towards the node's limit.
   const isCopied = byteLength > 0 && readBytes > 2 * byteLength
   return {
     errorCode: kafkaErrors.NONE,

@@ -41,7 +41,7 @@ function* electedCoordinator(context: Context): Task<string> {
   if (!hasKafkaTopic(context)) {
     const { atMs } = yield* adminDeadline()
     const outcome = yield* propose(context, { kind: 'create-kafka-topic' }, atMs)
-    // Check whether the topic exists instead of checking the outcome, because another request may have created it.
+    // Look the topic up even if creating it has failed, because another request may have created it.
     yield* synchronize(context)
     if (!hasKafkaTopic(context))
       throw new QuorateError('QUORATE_NO_LEADER', unwrap(outcome).reply.error?.detail)

@@ -166,7 +166,8 @@ export class Cursors implements Part<void> {
     if (change.kind === 'progress')
       this.onProgress?.(groupId, countIn(change.settled), change.failures.length)
     else if (change.kind === 'start') {
-      // Report the skipped records as progress. A `start` moves an existing cursor forward when a Kafka group commits.
+      // A Kafka group's commit arrives as a `start` change. Count the records between the group's old and new offset
+      // as consumed.
       const cursor = this.get(groupId)
       if (cursor !== undefined) this.onProgress?.(groupId, openBelow(cursor, change.offset), 0)
     }

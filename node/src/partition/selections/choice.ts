@@ -84,7 +84,8 @@ export function findChoice(
         if ('error' in answer) done({ error: new QuorateError(answer.error) })
         else then(answer.offset)
       }
-      // Search the records that DeleteRecords has hidden too, because the group still receives the unsettled ones.
+      // Include records that Kafka's DeleteRecords has deleted. A native group still receives those that it has not
+      // handled yet.
       findPosition(leadership, { timeMs }, found, { includesDeleted: true })
     }
   }
