@@ -98,10 +98,7 @@ export class TimeShares {
     )
   }
 
-  /**
-   * Works like `run` for what a task does next. One event, such as the end of a linearizable read, can resume hundreds of
-   * requests, so a task calls this before expensive work that follows a wait.
-   */
+  /** Works like `run` for what a task does next, but always waits for a later turn. */
   turnOf(payer: Payer): Task {
     // After a synchronous `resume`, the task would continue only when `run` has stopped counting the time.
     return waitFor((resume) => this.#host.nextTurn(() => this.run(payer, resume)))

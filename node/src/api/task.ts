@@ -36,6 +36,8 @@ export interface TaskScope {
   readonly deadlineMs?: number | undefined
   /** Receives each exception that no task catches. Concurrent tasks can cause several calls. */
   readonly failed: (error: unknown) => void
+  /** Runs work within the caller's share of the node's time. It is undefined for a task that serves no request. */
+  readonly inShare?: ((work: () => void) => void) | undefined
 }
 
 /** Runs a task until it first has to wait. `done` is called with its result, unless it throws. */
@@ -81,6 +83,16 @@ export function runTask<Result>(
 /** Waits for a callback, and returns its argument. */
 export function* waitFor<Value = void>(start: Wait<Value>): Task<Value> {
   return (yield start) as Value
+}
+
+/**
+ * Works like `waitFor`, but the task continues within its caller's share of the node's time. Use it for an event that can
+ * end the waits of thousands of requests at once, whose remaining work would otherwise block the event loop.
+ */
+export function waitInShare<Value>(start: (resume: (value: Value) => void) => void): Task<Value> {
+  return waitFor((resume, { inShare }) =>
+    start(inShare === undefined ? resume : (value) => inShare(() => resume(value))),
+  )
 }
 
 /** Waits for a callback that receives an outcome. Returns its value, or throws its error. */
@@ -166,7 +178,7 @@ interface TaskGroup<Result> {
 }
 
 function runMember<Result>(group: TaskGroup<Result>, task: Task<Result>, index: number): void {
-  const { host, deadlineMs } = group.scope
+  const { host, deadlineMs, inShare } = group.scope
   const end = (ending: Ending<Result>): void => {
     const { parent } = group
     group.parent = undefined
@@ -174,7 +186,7 @@ function runMember<Result>(group: TaskGroup<Result>, task: Task<Result>, index: 
   }
   const failed = (error: unknown): void =>
     group.parent ? end({ error }) : group.scope.failed(error)
-  runTask({ host, deadlineMs, failed }, task, (value) => {
+  runTask({ host, deadlineMs, failed, inShare }, task, (value) => {
     if (group.parent?.isLast(value, index)) end({ value })
   })
 }

@@ -45,7 +45,8 @@ export function createDispatch(context: NodeContext, { defect, times }: Dispatch
       call.fail(error instanceof QuorateError ? error : new QuorateError('QUORATE_INTERNAL'))
       if (!(error instanceof QuorateError)) defect(call.verb, error)
     }
-    const scope = { host: context.host, deadlineMs: call.deadlineMs, failed: abort }
+    const inShare = (work: () => void): void => context.shares.run(call.caller, work)
+    const scope = { host: context.host, deadlineMs: call.deadlineMs, failed: abort, inShare }
     const request = { ...call, abort }
     try {
       const hasLevel = operationOf(call.verb).level !== undefined

@@ -5,7 +5,14 @@ import { QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, CallResult } from '../../api/request.ts'
-import { type Deadline, deadlineIn, type Task, unwrap, waitFor } from '../../api/task.ts'
+import {
+  type Deadline,
+  deadlineIn,
+  type Task,
+  unwrap,
+  waitFor,
+  waitInShare,
+} from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { CommandReply } from '../../metadata/machine.ts'
 import type { ProposalResult } from '../../metadata/metadata-message.ts'
@@ -27,7 +34,7 @@ export function trySynchronize(
   { metadataLog }: Needs<'metadataLog'>,
   deadlineMs: number,
 ): Task<CallResult<number>> {
-  return waitFor((resume) => metadataLog.synchronize(deadlineMs, resume))
+  return waitInShare((resume) => metadataLog.synchronize(deadlineMs, resume))
 }
 
 /** Waits briefly for a missing feature level, because a cluster reaches it only a moment after its last upgrade. */

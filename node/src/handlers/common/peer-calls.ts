@@ -4,7 +4,7 @@ import { QuorateError, type Verb } from '@quorate/protocol'
 import type { ReplyOf } from '@quorate/protocol/private'
 import type { PeerInvocation, PeerMethod, PeerOutcome } from '../../api/peers.ts'
 import type { CallResult } from '../../api/request.ts'
-import { all, runTask, type Task, type TaskScope, waitFor } from '../../api/task.ts'
+import { all, runTask, type Task, type TaskScope, waitFor, waitInShare } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { invariant } from '../../observe/invariants.ts'
 import type { Needs } from './context.ts'
@@ -49,7 +49,7 @@ export function callAll<Body, Reply>(
   method: Method<Body, Reply>,
   body: Body,
 ): Task<{ answers: Reply[]; failures: QuorateError[] }> {
-  return waitFor((resume) =>
+  return waitInShare((resume) =>
     peers.callAll(method, body, (answers, failures) => resume({ answers, failures })),
   )
 }

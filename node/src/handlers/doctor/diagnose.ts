@@ -19,9 +19,7 @@ import { diagnosisOf } from './findings.ts'
 import { factsMethod, type NodeFacts } from './node-facts.ts'
 import { finding } from './verdicts.ts'
 
-type Context = Needs<
-  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'held' | 'shares'
->
+type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'held'>
 
 interface Subject {
   readonly topic: TopicMetadata
@@ -41,7 +39,6 @@ function* handleDiagnose(context: Context, request: ApiRequest<'diagnose'>): Rep
   const after = pageStart(body, 2) ?? [0, 0]
 
   const read = yield* trySynchronize(context, context.host.monotonicMs() + synchronizeMs)
-  yield* context.shares.turnOf(request.caller)
   const left = subjectsOf(context, request, read).filter(
     (each) => compareRanks(rankOf(each), after) > 0,
   )
@@ -49,7 +46,6 @@ function* handleDiagnose(context: Context, request: ApiRequest<'diagnose'>): Rep
   const subjects = asked.map(({ topic, group }) => ({ topicId: topic.id, groupId: group?.id }))
   if (asked.length === 0) return { diagnoses: [] }
   const { answers, failures } = yield* callAll(context, factsMethod, { subjects })
-  yield* context.shares.turnOf(request.caller)
   return replyOf(context, request, left, answers, roundOf(context, failures.length))
 }
 
