@@ -315,14 +315,14 @@ export class SimulatedCluster implements Aim {
   }
 
   /**
-   * Returns the shards that have elected no leader since a replica found a torn write. An absent replica may be the only
-   * one that knows whether that write was acknowledged, and then the shard must wait for it. The result can also include
-   * a shard whose earlier leader is still running.
+   * Returns the shards that have no leader, and have elected none since a replica found a torn write. An absent replica
+   * may be the only one that knows whether that write was acknowledged, and then the shard must wait for it.
    */
   leaderlessAfterTornWrite(): string[] {
     return this.damageEvents.flatMap(({ group = '', detail, atMs = 0 }) => {
       const isTorn = detail === 'entries may never have been written'
-      return isTorn && atMs > (this.roles.electionOf(group)?.atMs ?? 0) ? [group] : []
+      if (!isTorn || atMs <= (this.roles.electionOf(group)?.atMs ?? 0)) return []
+      return this.nodes.some(({ broker }) => broker?.held.led.has(group)) ? [] : [group]
     })
   }
 
