@@ -5,7 +5,10 @@
 export interface WaitOptions {
   /** How long to wait before rejecting. Defaults to 10,000. */
   readonly timeoutMs?: number
-  /** The pause between two attempts. Defaults to 25. */
+  /**
+   * The pause between two attempts. By default it is five times the duration of the last attempt, but between 25 and 250,
+   * so that polling leaves a busy machine's CPU to the processes that it waits for.
+   */
   readonly everyMs?: number
   /** Describes the current state, for the error on timeout. */
   readonly explain?: () => Promise<string> | string
@@ -17,11 +20,12 @@ type Falsy = undefined | null | false
 export async function waitUntil<Value>(
   what: string,
   condition: () => Value | Falsy | Promise<Value | Falsy>,
-  { timeoutMs = 10_000, everyMs = 25, explain }: WaitOptions = {},
+  { timeoutMs = 10_000, everyMs, explain }: WaitOptions = {},
 ): Promise<Value> {
   const startMs = performance.now()
   let last: unknown
   for (;;) {
+    const attemptStartMs = performance.now()
     try {
       const value = await condition()
       if (value !== undefined && value !== null && value !== false) return value
@@ -38,7 +42,8 @@ export async function waitUntil<Value>(
       if (explain !== undefined) details.push(await explanation(explain))
       throw new Error(details.join('\n'), { cause: last })
     }
-    await pause(everyMs)
+    const attemptMs = performance.now() - attemptStartMs
+    await pause(everyMs ?? Math.min(Math.max(25, 5 * attemptMs), 250))
   }
 }
 
