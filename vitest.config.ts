@@ -5,6 +5,7 @@ import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
 import { simulatorFlags } from './laboratory/src/self-test/runs/simulator-flags.ts'
+import { commandBundle } from './scripts/testing/bundle-command.ts'
 import { SkipReporter } from './scripts/testing/skip-reporter.ts'
 import { SlowFirst } from './scripts/testing/slow-first.ts'
 
@@ -58,7 +59,10 @@ const realProcesses: ProjectOptions = {
  * The random fault plans run beside the tests with real processes, at a low priority. They take
  * the additional worker.
  */
-const withBackgroundPlans: ProjectOptions = { ...realProcesses, maxWorkers: cores + 1 }
+const withBackgroundPlans: ProjectOptions = {
+  ...realProcesses,
+  maxWorkers: cores + 1,
+}
 
 /** For tests with a tight bound on real time, which a busy neighbour could otherwise make fail. */
 const alone: ProjectOptions = { ...realProcesses, maxWorkers: 1, sequence: { groupOrder: 2 } }
@@ -94,7 +98,11 @@ export default defineConfig({
       project('quick:process', quickProcess, { ...realProcesses, sequence: { groupOrder: 0 } }),
       project('full', full, { ...sharedWorkers, exclude: [fullPlans, fullProcess, fullAlone] }),
       project('full:plans', fullPlans, withBackgroundPlans),
-      project('full:process', fullProcess, withBackgroundPlans),
+      project('full:process', fullProcess, {
+        ...withBackgroundPlans,
+        globalSetup: 'scripts/testing/bundle-command.ts',
+        env: { COMMAND_BUNDLE: commandBundle },
+      }),
       project('full:alone', fullAlone, alone),
     ],
   },

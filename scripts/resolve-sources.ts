@@ -2,6 +2,7 @@
 // and its package on each of the thousands of imports, which takes about a third of the time that a node needs to load.
 // The `quorate` command, the mutants and the tests with real processes import it before anything else.
 import { type ResolveFnOutput, registerHooks } from 'node:module'
+import { pathToFileURL } from 'node:url'
 
 const clone = new URL('..', import.meta.url).href
 
@@ -11,8 +12,16 @@ const sourcePath = /^([\w-]+)\/src\//
 /** Has one entry for each package that a workspace imports. */
 const packages = new Map<string, ResolveFnOutput>()
 
+/** A preloaded script may patch or import the sources, so a process that has one does not use the bundle. */
+const hasPreload = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ').includes('--import')
+
+/** The file that replaces the command's sources in some tests. See testing/bundle-command.ts. */
+const bundle = hasPreload ? undefined : process.env['COMMAND_BUNDLE']
+
 registerHooks({
   resolve(specifier, context, nextResolve) {
+    if (bundle && specifier === `${clone}cli/src/main.ts`)
+      return { url: pathToFileURL(bundle).href, format: 'module', shortCircuit: true }
     const { parentURL, conditions } = context
     if (parentURL?.startsWith(clone) !== true || !conditions.includes('import'))
       return nextResolve(specifier, context)

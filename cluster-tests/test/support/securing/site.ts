@@ -96,7 +96,7 @@ export class Site {
 
   #spawn(command: string): Run {
     const child = spawn(process.execPath, [script, ...command.split(' ')], {
-      env: {},
+      env: { COMMAND_BUNDLE: process.env['COMMAND_BUNDLE'] },
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     const shown = { source: `quorate ${command}`, text: '' }

@@ -79,7 +79,8 @@ export class LocalNode implements NodePlace {
       detached: true,
       stdio: ['ignore', log, log, 'ipc'],
       cwd: '/',
-      env: environment,
+      // The variable has an effect only in a clone of quorate. See scripts/resolve-sources.ts.
+      env: { COMMAND_BUNDLE: process.env['COMMAND_BUNDLE'], ...environment },
     })
     closeSync(log)
     child.on('error', () => {})
