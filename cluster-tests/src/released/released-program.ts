@@ -84,7 +84,9 @@ function hasItsPackages(commit: string): boolean {
   const now: Lock = JSON.parse(readFileSync(join(repository, 'package-lock.json'), 'utf8'))
   return Object.entries(then.packages).every(([path, { version, dev, link }]) => {
     const isUsed = path.startsWith('node_modules/') && dev !== true && link !== true
-    return !isUsed || now.packages[path]?.version === version
+    // A release runs on this checkout's Node.js, so the binaries that it has pinned do not matter.
+    const isNodeBinary = path.startsWith('node_modules/node-bin-')
+    return !isUsed || isNodeBinary || now.packages[path]?.version === version
   })
 }
 

@@ -93,7 +93,7 @@ class Site {
 }
 
 // Guarantee 26.
-test.concurrent.for(cases)(
+test.for(cases)(
   'a secure cluster of $commit is upgraded under load over $way: no send is refused, and users and timers stay',
   { ...needs('git-history', 'nats-server'), timeout: 400_000 },
   async ({ way, ...release }, { onTestFinished }) => {

@@ -145,9 +145,8 @@ async function expectKafkaServed(cluster: PlannedCluster, client: Client): Promi
   await cluster.waitUntil('the Kafka group has no lag', hasNoLag)
 }
 
-// The upgrades mostly wait for nodes to stop and start, so they run side by side.
 // Guarantee 26.
-test.concurrent.for(releases)(
+test.for(releases)(
   'a cluster of $commit is upgraded node by node under load, rolled back, and upgraded again: no send is refused, nothing is lost, repeated or reordered, and Kafka clients are served at the end',
   { ...needs('git-history', 'kafka-clients'), timeout: 400_000 },
   async (release, { onTestFinished }) => {
