@@ -21,7 +21,7 @@ function keepSeed(name: string, seed: number): void {
 
 /** Found by one of the first plans, and of different kinds: core, storage, broker. */
 const searched: readonly string[] = [
-  'vote-before-sync',
+  'ack-before-sync',
   'rename-not-synced',
   'resend-appended-again',
 ]

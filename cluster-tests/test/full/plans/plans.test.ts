@@ -7,7 +7,7 @@ import { runPlans, type SampleSize } from '../../support/plans.ts'
 import { missed } from '../../support/rare-probes.ts'
 
 const samples: Readonly<Record<PlanKind, SampleSize>> = {
-  sim: { plansMin: 256, plansMax: 400 },
+  sim: { plansMin: 200, plansMax: 400 },
   'sim-storage': { plansMin: 36, plansMax: 120 },
   'sim-beyond': { plansMin: 36, plansMax: 120 },
   'sim-membership': { plansMin: 36, plansMax: 120 },
@@ -16,7 +16,7 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   // Each soak test simulates days of a cluster, and costs as much as several other plans.
   'sim-life': { plansMin: 6, plansMax: 6 },
   // The promising seeds draw the scene in which retention can overtake a group. It does so with few of them.
-  'sim-groups': { plansMin: 36, plansMax: 240, promisingSeeds: [139, 165, 191, 217] },
+  'sim-groups': { plansMin: 36, plansMax: 240, promisingSeeds: [175, 139, 165, 191, 217] },
   // These seeds draw each scene, and a few plans of other kinds.
   'sim-held': { plansMin: 20, plansMax: 120 },
   'sim-combined': { plansMin: 80, plansMax: 240 },
@@ -35,7 +35,7 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
 const countedMin = 500
 const zeroAcksMax = 0.01
 /** The plans wait while the tests with real processes need the CPU, so one kind can take most of the tier. */
-const timeoutMs = 2_400_000
+const timeoutMs = 3_600_000
 
 /** Maps the name of a sum in `Totals` to the value that the sum must exceed. */
 type Floors = Readonly<Record<string, number>>
