@@ -8,7 +8,6 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 const slowFiles: readonly string[] = [
   'cluster-tests/test/plan-sample.test.ts',
   'raft/test/explore-sample.test.ts',
-  'cluster-tests/test/group-model.test.ts',
   'cluster-tests/test/held-model.test.ts',
 
   'quorate/test/full/install.test.ts',

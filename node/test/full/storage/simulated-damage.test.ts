@@ -5,8 +5,8 @@ import type { DiskDamage } from '@quorate/laboratory/simulator/devices/simulated
 import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import type { Disk, DiskFile } from '../../src/storage/disk/disk.ts'
-import { folder, metadata, TestNode } from './harness.ts'
+import type { Disk, DiskFile } from '../../../src/storage/disk/disk.ts'
+import { folder, metadata, TestNode } from '../../storage/harness.ts'
 
 function made(seed: string): { simulation: Simulation; disk: SimulatedDisk; process: Disk } {
   const simulation = new Simulation(seed)

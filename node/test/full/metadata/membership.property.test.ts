@@ -3,13 +3,13 @@
 import { QuorateError } from '@quorate/protocol'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { limits } from '../../src/limits/limits.ts'
-import { initialMetadata } from '../../src/metadata/initial.ts'
-import type { MetadataMachine } from '../../src/metadata/machine.ts'
-import type { MetadataRequest } from '../../src/metadata/metadata-request.ts'
-import { isAlive } from '../../src/metadata/state.ts'
-import { metadataShard, type ShardId } from '../../src/storage/log/log-entry.ts'
-import { bytesOf, MetadataBuilder, restored } from './metadata-builder.ts'
+import { limits } from '../../../src/limits/limits.ts'
+import { initialMetadata } from '../../../src/metadata/initial.ts'
+import type { MetadataMachine } from '../../../src/metadata/machine.ts'
+import type { MetadataRequest } from '../../../src/metadata/metadata-request.ts'
+import { isAlive } from '../../../src/metadata/state.ts'
+import { metadataShard, type ShardId } from '../../../src/storage/log/log-entry.ts'
+import { bytesOf, MetadataBuilder, restored } from '../../metadata/metadata-builder.ts'
 
 const nodeId = fc.constantFrom('n1', 'n2', 'n3', 'n4', 'n5', 'n6')
 const incarnation = fc.constantFrom('a'.repeat(16), 'b'.repeat(16), 'c'.repeat(16))

@@ -1,9 +1,9 @@
 import { decodeBatch, splitBatches } from '@quorate/protocol'
 import { afterEach, describe, expect, test } from 'vitest'
-import { topicIndexOf } from '../../src/handlers/common/topic-ids.ts'
-import { pairBytes } from '../../src/storage/hard-state/hard-state-format.ts'
-import type { TestClient } from './client.ts'
-import { TestCluster } from './cluster.ts'
+import { topicIndexOf } from '../../../src/handlers/common/topic-ids.ts'
+import { pairBytes } from '../../../src/storage/hard-state/hard-state-format.ts'
+import type { TestClient } from '../../node/client.ts'
+import { TestCluster } from '../../node/cluster.ts'
 
 const decoder = new TextDecoder()
 let cluster: TestCluster

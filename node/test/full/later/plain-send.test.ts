@@ -14,13 +14,13 @@ import {
 } from '@quorate/protocol'
 import { type DelayedRecord, noProducer, type SendRecord } from '@quorate/protocol/private'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
-import { handlers } from '../../src/handlers/modules.ts'
-import { producers } from '../../src/partition/parts/producers.ts'
-import { WriteQueue } from '../../src/partition/write-service.ts'
-import { RightsRig } from '../access/rights-rig.ts'
-import { range } from '../consuming/support/scene.ts'
-import { batchOf, type Pending, type TestClient, writeResults } from '../node/client.ts'
-import { TestCluster } from '../node/cluster.ts'
+import { handlers } from '../../../src/handlers/modules.ts'
+import { producers } from '../../../src/partition/parts/producers.ts'
+import { WriteQueue } from '../../../src/partition/write-service.ts'
+import { RightsRig } from '../../access/rights-rig.ts'
+import { range } from '../../consuming/support/scene.ts'
+import { batchOf, type Pending, type TestClient, writeResults } from '../../node/client.ts'
+import { TestCluster } from '../../node/cluster.ts'
 
 type Headers = Record<string, string>
 // biome-ignore lint/suspicious/noExplicitAny: replies are looked at field by field

@@ -1,10 +1,10 @@
 // The rules of groups as a model in which every order of events is tried (src/group-model). Larger
 // bounds: npm run chaos -- group-model.
 import { describe, expect, test } from 'vitest'
-import { type Clause, clauses } from '../src/group-model/clauses.ts'
-import { groupModel } from '../src/group-model/model.ts'
-import { faults } from '../src/group-model/world.ts'
-import { inCircle, search } from '../src/model/search.ts'
+import { type Clause, clauses } from '../../src/group-model/clauses.ts'
+import { groupModel } from '../../src/group-model/model.ts'
+import { faults } from '../../src/group-model/world.ts'
+import { inCircle, search } from '../../src/model/search.ts'
 
 describe('a key is handled in order, and from every state all of it gets settled', () => {
   test.each([

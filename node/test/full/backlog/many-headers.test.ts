@@ -2,8 +2,8 @@
 // that copies of such a record still have every header.
 import { topic, topics } from '@quorate/client'
 import { expect, test } from 'vitest'
-import { type Job, jobs, range, sceneOf } from '../consuming/support/scene.ts'
-import { recordsOf } from './support/backlog.ts'
+import { recordsOf } from '../../backlog/support/backlog.ts'
+import { type Job, jobs, range, sceneOf } from '../../consuming/support/scene.ts'
 
 const job = { key: 'k', number: 0 }
 const headers = Object.fromEntries(range(34_000).map((at) => [`h${at}`, `${at}`]))

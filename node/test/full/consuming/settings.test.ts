@@ -1,8 +1,8 @@
 // Members of one group that disagree on `rate`, `filter` or `retry`.
 import { type GroupOptions, topic, topics } from '@quorate/client'
 import { describe, expect, test } from 'vitest'
-import { sendWith } from '../backlog/support/backlog.ts'
-import { jobs, range, type Scene, sceneOf } from './support/scene.ts'
+import { sendWith } from '../../backlog/support/backlog.ts'
+import { jobs, range, type Scene, sceneOf } from '../../consuming/support/scene.ts'
 
 const eu = { filter: { region: 'eu' } }
 const us = { filter: { region: 'us' } }

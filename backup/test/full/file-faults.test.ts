@@ -3,8 +3,8 @@
 import { DiskCrash } from '@quorate/laboratory/simulator/devices/crash-points'
 import type { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { describe, expect, test } from 'vitest'
-import { manifestPath } from '../src/files/layout.ts'
-import { backupIds, openBackup } from '../src/files/reader.ts'
+import { manifestPath } from '../../src/files/layout.ts'
+import { backupIds, openBackup } from '../../src/files/reader.ts'
 import {
   damagedFiles,
   failureOf,
@@ -15,7 +15,7 @@ import {
   on,
   range,
   SourceCluster,
-} from './source-logs.ts'
+} from '../source-logs.ts'
 
 const early = new SourceCluster(1).add(3)
 /** The same cluster later. Retention has removed what `early` has, so pruning has data files to delete. */

@@ -2,8 +2,8 @@
 // in replication/gossip.test.ts.
 import { topic } from '@quorate/client'
 import { describe, expect, test } from 'vitest'
-import { jobs } from '../consuming/support/scene.ts'
-import { both, credits, debits, ledgerOf } from './support/ledger.ts'
+import { jobs } from '../../consuming/support/scene.ts'
+import { both, credits, debits, ledgerOf } from '../../transactions/support/ledger.ts'
 
 const [minuteMs, hourMs] = [60_000, 3_600_000]
 

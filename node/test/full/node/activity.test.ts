@@ -8,11 +8,11 @@ import type {
   ReplyOf,
 } from '@quorate/protocol/private'
 import { afterEach, describe, expect, test } from 'vitest'
-import { rowRoles } from '../../src/handlers/activity/replica-rows.ts'
-import { limits } from '../../src/limits/limits.ts'
-import { FakeNode, jsonBytes, TestRequest } from '../handlers/fake-node.ts'
-import type { TestClient } from './client.ts'
-import { TestCluster } from './cluster.ts'
+import { rowRoles } from '../../../src/handlers/activity/replica-rows.ts'
+import { limits } from '../../../src/limits/limits.ts'
+import { FakeNode, jsonBytes, TestRequest } from '../../handlers/fake-node.ts'
+import type { TestClient } from '../../node/client.ts'
+import { TestCluster } from '../../node/cluster.ts'
 
 let cluster: TestCluster
 

@@ -2,8 +2,8 @@
 import type { LinkMessage } from '@quorate/client/testing'
 import { maxPayloadBytes } from '@quorate/protocol'
 import { expect, test } from 'vitest'
-import { range } from './support/scene.ts'
-import { TappedClient, Wire } from './support/wire.ts'
+import { range } from '../../consuming/support/scene.ts'
+import { TappedClient, Wire } from '../../consuming/support/wire.ts'
 
 function tapped(nodes: 1 | 3 = 1, partitions = 1) {
   const wire = new Wire(nodes, partitions)

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest'
-import type { Pending, TestClient } from './client.ts'
-import { TestCluster } from './cluster.ts'
+import type { Pending, TestClient } from '../../node/client.ts'
+import { TestCluster } from '../../node/cluster.ts'
 
 let cluster: TestCluster
 

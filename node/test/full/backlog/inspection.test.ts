@@ -2,10 +2,10 @@
 import { TerminalError, topic } from '@quorate/client'
 import { reportLimits } from '@quorate/protocol'
 import { expect, onTestFinished, test } from 'vitest'
-import { limits } from '../../src/limits/limits.ts'
-import { memberShareOf, teamOf } from '../../src/partition/delivery/scale.ts'
-import { jobs, never, range, sceneOf } from '../consuming/support/scene.ts'
-import { backlogOf } from './support/backlog.ts'
+import { limits } from '../../../src/limits/limits.ts'
+import { memberShareOf, teamOf } from '../../../src/partition/delivery/scale.ts'
+import { backlogOf } from '../../backlog/support/backlog.ts'
+import { jobs, never, range, sceneOf } from '../../consuming/support/scene.ts'
 
 test('a member reports its times, its last 20 distinct errors, and a step that was just taken', async () => {
   const scene = await sceneOf(3)

@@ -10,7 +10,7 @@ import {
   outOfOrder,
   printed,
   range,
-} from '../consuming/support/scene.ts'
+} from '../../consuming/support/scene.ts'
 import {
   both,
   checkedCredits,
@@ -19,7 +19,7 @@ import {
   ledgerOf,
   refusal,
   valuesOf,
-} from './support/ledger.ts'
+} from '../../transactions/support/ledger.ts'
 
 const retry = { backoff: 10 }
 const sorted = (values: readonly unknown[]) => values.map(Number).sort((one, other) => one - other)

@@ -1,9 +1,9 @@
 // Bounds the work behind the console's overview, which lists and diagnoses all groups.
 import { topic } from '@quorate/client'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { MeshPeers } from '../../src/doors/nats/peers.ts'
-import { GroupReport } from '../../src/partition/delivery/group-report.ts'
-import { never, range, sceneOf } from '../consuming/support/scene.ts'
+import { MeshPeers } from '../../../src/doors/nats/peers.ts'
+import { GroupReport } from '../../../src/partition/delivery/group-report.ts'
+import { never, range, sceneOf } from '../../consuming/support/scene.ts'
 
 test.each([1, 20])(
   'listing or diagnosing 100 groups on %i topics takes one page, one call to each node and no read',

@@ -1,6 +1,6 @@
 import { runPlan, tameGroup } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
-import { smallPlan } from './support/small-plan.ts'
+import { smallPlan } from '../support/small-plan.ts'
 
 /** Runs a plan with dead letters in which a node fails as soon as groups are available, and one node stays down. */
 function run(fault: 'kill' | 'lose-disk', formedAtLevel: number) {

@@ -7,10 +7,10 @@ import { simulatedCertificate } from '@quorate/laboratory/simulator/devices/simu
 import { decodeBatch, splitBatches } from '@quorate/protocol'
 import { decodeWho, type WhoAnswer } from '@quorate/protocol/private'
 import { afterEach, describe, expect, test } from 'vitest'
-import { ownerLogin } from '../../src/access/owner.ts'
-import { newPlan } from '../../src/storage/folder/plan.ts'
-import type { Pending, TestClient } from '../node/client.ts'
-import { TestCluster } from '../node/cluster.ts'
+import { ownerLogin } from '../../../src/access/owner.ts'
+import { newPlan } from '../../../src/storage/folder/plan.ts'
+import type { Pending, TestClient } from '../../node/client.ts'
+import { TestCluster } from '../../node/cluster.ts'
 
 let cluster: TestCluster
 

@@ -1,6 +1,6 @@
 import { RetryAfterError } from '@quorate/client'
 import { expect, test } from 'vitest'
-import { notes, range, refusalOf, sceneOf } from './support/scene.ts'
+import { notes, range, refusalOf, sceneOf } from '../../later/support/scene.ts'
 
 const dayMs = 86_400_000
 

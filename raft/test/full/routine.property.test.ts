@@ -10,11 +10,11 @@ import {
   type RaftInput,
   type ReplicaId,
   step,
-} from '../src/index.ts'
-import { effectText, inputText, type TestEntry } from '../src/testing/index.ts'
-import { play } from './run.ts'
-import { anySchedule, type Schedule } from './schedule.ts'
-import { appendReply, type Effect, heartbeat, heartbeatReply, type Message, Solo } from './solo.ts'
+} from '../../src/index.ts'
+import { effectText, inputText, type TestEntry } from '../../src/testing/index.ts'
+import { play } from '../run.ts'
+import { anySchedule, type Schedule } from '../schedule.ts'
+import { appendReply, type Effect, heartbeat, heartbeatReply, type Message, Solo } from '../solo.ts'
 
 const runs = Number(process.env['RAFT_RUNS'] ?? 200)
 

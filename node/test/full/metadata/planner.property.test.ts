@@ -2,12 +2,12 @@
 // end, and on the way there nothing that must hold is broken.
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { limits } from '../../src/limits/limits.ts'
-import type { MetadataMachine } from '../../src/metadata/machine.ts'
-import { movesInFlight, nextSteps } from '../../src/metadata/planner.ts'
-import { rebalance } from '../../src/metadata/rebalance.ts'
-import { metadataShard, type ShardId } from '../../src/storage/log/log-entry.ts'
-import { bytesOf, MetadataBuilder } from './metadata-builder.ts'
+import { limits } from '../../../src/limits/limits.ts'
+import type { MetadataMachine } from '../../../src/metadata/machine.ts'
+import { movesInFlight, nextSteps } from '../../../src/metadata/planner.ts'
+import { rebalance } from '../../../src/metadata/rebalance.ts'
+import { metadataShard, type ShardId } from '../../../src/storage/log/log-entry.ts'
+import { bytesOf, MetadataBuilder } from '../../metadata/metadata-builder.ts'
 
 function shardsOf(machine: MetadataMachine): ShardId[] {
   const partitions = machine

@@ -14,9 +14,9 @@ import {
   transactionId,
 } from '@quorate/protocol'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
-import { DeadLetterIndex } from '../../src/partition/dead-letters/dead-letter-index.ts'
-import { DeadLetters } from '../../src/partition/parts/dead-letters.ts'
-import { GroupRig, noProducer, utf8 } from './raw-member.ts'
+import { DeadLetterIndex } from '../../../src/partition/dead-letters/dead-letter-index.ts'
+import { DeadLetters } from '../../../src/partition/parts/dead-letters.ts'
+import { GroupRig, noProducer, utf8 } from '../../node/raw-member.ts'
 
 let rig: GroupRig
 afterEach(() => expect(rig.cluster.defects).toEqual([]))

@@ -11,7 +11,7 @@ import {
   topic,
 } from '@quorate/client'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { type ProcessContext, testCluster } from '../../src/testing/index.ts'
+import { type ProcessContext, testCluster } from '../../../src/testing/index.ts'
 
 const orders = topic<string>('orders', { key: () => 'order-7' })
 const never = () => new Promise<never>(() => {})

@@ -2,7 +2,7 @@
 
 import { runChaos } from '@quorate/laboratory/testing/index'
 import { expect, test } from 'vitest'
-import { jobs, printed, range, type Scene, sceneOf } from './support/scene.ts'
+import { jobs, printed, range, type Scene, sceneOf } from '../../consuming/support/scene.ts'
 
 async function allNodes({ cluster }: Scene, verb: 'crash' | 'restart'): Promise<void> {
   for (const node of cluster.nodes) await cluster[verb](node)

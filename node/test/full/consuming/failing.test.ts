@@ -11,7 +11,7 @@ import {
   printed,
   range,
   sceneOf,
-} from './support/scene.ts'
+} from '../../consuming/support/scene.ts'
 
 test('a mail that fails is sent again, with its headers, and the failure is printed as text', async () => {
   const { client, cluster } = await sceneOf(3)

@@ -1,6 +1,6 @@
 import { parsePlan, planOfSeed, runPlan, tameGroup, tameHeld } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
-import { smallPlan } from './support/small-plan.ts'
+import { smallPlan } from '../support/small-plan.ts'
 
 test('plans with held records can be kept as files, and together have nearly every fault', () => {
   const plans = Array.from({ length: 600 }, (_, seed) => planOfSeed(seed + 1, 'sim-held'))
