@@ -1,9 +1,10 @@
-// Every node is stopped in good order and started again, one after the other, as for an upgrade,
-// while producers send. Before each the cluster is asked whether it can do without that node; a node
-// hands its leaderships over before it goes.
+// Every node is stopped gracefully and started again, one after the other, while clients keep working. A node hands over
+// its leaderships before it stops. These tests run alone, because a node that is starved of CPU loses its leaderships
+// in an unplanned failover, which may repeat handlers.
 
 import { RecordedLoad } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
+import { jobsOf, sendJobs, Workers } from '../../../src/process/workers.ts'
 import { plannedCluster } from '../../process/support.ts'
 
 const gapMsMax = 2000
@@ -29,4 +30,31 @@ test('a rolling restart by SIGTERM under load, asking can-stop before each node,
   expect(Math.max(...load.gapsMs(beganMs))).toBeLessThan(gapMsMax)
   expect(load.acked).toBe(load.sent)
   expect(await load.problems()).toEqual([])
+})
+
+// Guarantee 43.
+test('a rolling restart of the nodes repeats no handler', async () => {
+  const cluster = await plannedCluster()
+  const client = await cluster.connect()
+  await client.admin.createTopic('rolling', { partitions: 3 })
+  await using workers = new Workers(cluster, 'rolling', {})
+  const untilMoreEnded = (count: number) => {
+    const wanted = workers.notes('end').length + count
+    const haveEnded = () => workers.notes('end').length >= wanted
+    return cluster.waitUntil(`${wanted} handlers have ended`, haveEnded, { timeoutMs: 60_000 })
+  }
+  await workers.start()
+  const keys = Array.from({ length: 3000 }, (_, at) => `k${at % 24}`)
+  await sendJobs(client, 'rolling', jobsOf(keys, 700))
+  for (const node of cluster.nodes) {
+    await untilMoreEnded(8)
+    await node.stop()
+    await cluster.restart(node.id)
+  }
+  await untilMoreEnded(24)
+  const started = workers.notes('start').map(({ key, number }) => `${key}/${number}`)
+  const failovers = cluster.nodes
+    .flatMap((node) => node.events())
+    .filter(({ event }) => event === 'mesh.peer-silent' || event === 'raft.leader-elected')
+  expect(started, JSON.stringify(failovers)).toEqual([...new Set(started)])
 })

@@ -93,18 +93,3 @@ test('a record that kills its process makes no dead letters of its neighbours', 
   expect(await client.admin.listDeadLetters('poison')).toMatchObject([{ key: 'a', attempts: 2 }])
   expect(new Set(workers.notes('end').map(({ key }) => key))).toEqual(new Set('bcde'))
 })
-
-// Guarantee 43.
-test('a rolling restart of the nodes repeats no handler', async () => {
-  await using workers = await workersOf('rolling')
-  await workers.start()
-  await sendJobs(client, 'rolling', jobsOf(keys(3000, 24), 700))
-  for (const node of cluster.nodes) {
-    await noted(workers, 'end', workers.notes('end').length + 8)
-    await node.stop()
-    await cluster.restart(node.id)
-  }
-  await noted(workers, 'end', workers.notes('end').length + 24)
-  const started = workers.notes('start').map(({ key, number }) => `${key}/${number}`)
-  expect(started).toEqual([...new Set(started)])
-})
