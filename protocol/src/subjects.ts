@@ -132,15 +132,6 @@ export function validTopicPattern(pattern: string): boolean {
 
 /** Checks a subject for publishing: no empty token, white space, control character or wildcard. */
 export function validSubject(subject: string): boolean {
-  return tokensAreValid(subject, false)
-}
-
-/** Checks a subject for subscribing, in which any token may be `*` and the last may be `>`. */
-export function validPattern(pattern: string): boolean {
-  return tokensAreValid(pattern, true)
-}
-
-function tokensAreValid(subject: string, wildcards: boolean): boolean {
   const { length } = subject
   let start = 0
   for (let position = 0; position <= length; position++) {
@@ -150,13 +141,23 @@ function tokensAreValid(subject: string, wildcards: boolean): boolean {
     if (position === start) return false
     if (position === start + 1) {
       const only = subject.charCodeAt(start)
-      if (only === starCode && !wildcards) return false
-      if (only === moreCode && (!wildcards || position !== length)) return false
+      if (only === starCode || only === moreCode) return false
     }
     start = position + 1
   }
   return true
 }
+
+/** Checks a subject for subscribing, in which any token may be `*` and the last may be `>`. */
+export function validPattern(pattern: string): boolean {
+  return !patternMistake.test(`.${pattern}`) && pattern !== '' && !pattern.endsWith('.')
+}
+
+/**
+ * Matches a space, a control character, an empty token, or a token `>` that is not the last. A node may receive megabytes
+ * of patterns from a peer at once, and a loop over their characters is ten times slower until V8 has optimized it.
+ */
+const patternMistake = /[^!-~\u0080-\uffff]|\.>?\./
 
 const spaceCode = 0x20
 const starCode = 0x2a
