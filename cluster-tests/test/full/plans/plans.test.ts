@@ -35,7 +35,7 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
 const countedMin = 500
 const zeroAcksMax = 0.01
 /** The plans wait while the tests with real processes need the CPU, so one kind can take most of the tier. */
-const timeoutMs = 3_600_000
+const timeoutMs = 2_400_000
 
 /** Maps the name of a sum in `Totals` to the value that the sum must exceed. */
 type Floors = Readonly<Record<string, number>>
