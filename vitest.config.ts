@@ -59,10 +59,7 @@ const realProcesses: ProjectOptions = {
  * The random fault plans run beside the tests with real processes, at a low priority. They take
  * the additional worker.
  */
-const withBackgroundPlans: ProjectOptions = {
-  ...realProcesses,
-  maxWorkers: cores + 1,
-}
+const withBackgroundPlans: ProjectOptions = { ...realProcesses, maxWorkers: cores + 1 }
 
 /** For tests with a tight bound on real time, which a busy neighbour could otherwise make fail. */
 const alone: ProjectOptions = { ...realProcesses, maxWorkers: 1, sequence: { groupOrder: 2 } }

@@ -22,7 +22,10 @@ const compilerFlags = [
 
 function withLaterOptimization(code: string): string {
   return compilerFlags.reduce((text, [flag, replacement]) => {
-    if (!text.includes(flag)) throw new Error(`The node no longer sets the V8 flag ${flag}.`)
+    if (!text.includes(flag))
+      throw new Error(
+        `v8-flags.io.ts does not set ${flag}. Update compilerFlags in bundle-command.ts.`,
+      )
     return text.replace(flag, replacement)
   }, code)
 }

@@ -98,7 +98,7 @@ export class TimeShares {
     )
   }
 
-  /** Works like `run` for what a task does next, but always waits for a later turn. */
+  /** Suspends a task until a later turn of the event loop, and then resumes it within the payer's share of time. */
   turnOf(payer: Payer): Task {
     // After a synchronous `resume`, the task would continue only when `run` has stopped counting the time.
     return waitFor((resume) => this.#host.nextTurn(() => this.run(payer, resume)))

@@ -36,7 +36,10 @@ export interface TaskScope {
   readonly deadlineMs?: number | undefined
   /** Receives each exception that no task catches. Concurrent tasks can cause several calls. */
   readonly failed: (error: unknown) => void
-  /** Runs work within the caller's share of the node's time. It is undefined for a task that serves no request. */
+  /**
+   * Runs work within the requesting user's share of event loop time (see time-shares.ts), which may defer it. The
+   * dispatcher sets this field for the task of each request.
+   */
   readonly inShare?: ((work: () => void) => void) | undefined
 }
 

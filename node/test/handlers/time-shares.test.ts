@@ -1,4 +1,5 @@
-// One event can end the waits of thousands of requests. What they do next must count towards their user's share of time.
+// Thousands of requests can wait for the same metadata read, or for replies from the other nodes. When they resume, their
+// work must be spread over several turns of the event loop, so that it does not delay heartbeats.
 import { expect, test } from 'vitest'
 import { TimeShares } from '../../src/access/time-shares.ts'
 import { FakeNode, TestRequest } from './fake-node.ts'

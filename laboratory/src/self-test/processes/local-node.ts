@@ -79,7 +79,7 @@ export class LocalNode implements NodePlace {
       detached: true,
       stdio: ['ignore', log, log, 'ipc'],
       cwd: '/',
-      // The variable has an effect only in a clone of quorate. See scripts/resolve-sources.ts.
+      // quorate's own tests set COMMAND_BUNDLE, so that nodes start faster. An installed package ignores it.
       env: { COMMAND_BUNDLE: process.env['COMMAND_BUNDLE'], ...environment },
     })
     closeSync(log)
