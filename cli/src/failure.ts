@@ -279,6 +279,7 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_UNKNOWN_GROUP: 'check the name with quorate group ls',
   QUORATE_GROUP_CONFIG_MISMATCH:
     "use the group's order, or stop its members and change the order with quorate group reset",
+  QUORATE_TOPIC_IN_USE: 'remove the cause and try again, or accept the risk with --force',
   QUORATE_GROUP_IN_USE:
     "stop the group's members first; to list them: quorate group describe GROUP",
   QUORATE_GROUPS_FULL: 'remove unused groups with quorate group rm',

@@ -78,8 +78,8 @@ function differences(detail: string, argv: readonly string[]): GuidedError | und
     )
     return value === undefined ? [] : [flag, value]
   })
-  const next = changes.includes('--partitions')
-    ? 'the number of partitions cannot be changed, so leave --partitions out or choose another name'
+  const next = detail.includes('Partitions cannot be removed')
+    ? 'partitions cannot be removed, so leave --partitions out or choose another name'
     : shellLine(['quorate', 'topic', 'alter', topic, ...changes, ...target])
   return new GuidedError(error, { next })
 }

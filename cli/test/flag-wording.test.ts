@@ -29,7 +29,7 @@ test("an error about a topic's option uses the flag and the unit that the user t
       '--partitions 2 --retention-bytes 1GiB',
     ),
   ).toContain(
-    '--partitions 1, not 2; --retention-bytes unlimited, not 1GiB\nnext: the number of partitions cannot',
+    '--partitions 1, not 2; --retention-bytes unlimited, not 1GiB\nnext: quorate topic alter orders --partitions 2 --retention-bytes 1GiB',
   )
   expect(
     await create('orders', { retention: '1h' }, '--retention 1h --fabric-tls-first --fabric h:1'),

@@ -473,7 +473,7 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   'quorate topic create --idempotency-window': duration,
   'quorate topic create --unsettled': [['drop', 'keep or expire, not drop']],
   'quorate topic alter topic': topicName,
-  'quorate topic alter --partitions': [['12', 'is fixed when a topic is created']],
+  'quorate topic alter --partitions': [...count, ['1025', 'from 1 to 1024, not 1025']],
   'quorate topic alter --replicas': [...count, ['6', 'from 1 to 5, not 6']],
   'quorate topic alter --retention': [...duration, ['unlimited', accepted]],
   'quorate topic alter --retention-bytes': [...size, ['unlimited', accepted]],

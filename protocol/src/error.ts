@@ -39,6 +39,12 @@ const rows = {
     'none',
     'the cluster has fewer nodes than the requested number of replicas',
   ],
+  QUORATE_TOPIC_IN_USE: [
+    5,
+    'final',
+    'none',
+    'adding partitions to this topic is risky at the moment',
+  ],
 
   // Leadership and availability
   QUORATE_NOT_LEADER: [20, 'retriable', 'not-applied', 'this node does not lead the partition'],

@@ -93,6 +93,18 @@ export const kafkaTopicOperations = {
     changes: unlessDryRun(theTopic),
     retry: 'unsafe',
   }),
+  'kafka-create-partitions': operation({
+    meaning: 'Adds partitions to a topic, until it has the given number.',
+    request: encoded<{
+      readonly partitions: number
+      readonly isPlacedManually: boolean
+      readonly dryRun: boolean
+    }>('internal'),
+    reply: empty,
+    ...common,
+    changes: unlessDryRun(theTopic),
+    retry: 'unsafe',
+  }),
   'kafka-delete-topic': operation({
     meaning: 'Deletes a topic, provided that it has the UUID if one is given.',
     request: encoded<{ readonly uuid: string | undefined }>('internal'),

@@ -48,6 +48,8 @@ const offsetsRequestFields = {
   at: anyOf(oneOf('earliest', 'latest'), inline({ timeMs: number })),
   /** If given, the request fails if the topic has since been deleted and recreated with a different id. */
   topicId: optional(count),
+  /** Asks for `partitionCounts`, by which a reader learns of partitions that were added since it read the route. */
+  withCounts: optional(refined(flag, { ignoreInvalid: true, checkSpelling: false })),
 }
 export interface OffsetsRequest extends Shape<typeof offsetsRequestFields> {}
 export const offsetsRequest = request<OffsetsRequest>(offsetsRequestFields, 'OffsetsRequest')
@@ -55,12 +57,18 @@ export const offsetsRequest = request<OffsetsRequest>(offsetsRequestFields, 'Off
 /** The ranges of offsets that restores have skipped, each from `from` up to, but not including, `to`. */
 export const offsetGaps = list(inline({ from: count, to: count }))
 
+const countsFields = {
+  /** Every number of partitions that the topic has had, oldest first. It is absent if no partition was ever added. */
+  partitionCounts: optional(list(count)),
+}
+
 const offsetsFields = {
   partition: count,
   offset: count,
   timestampMs: optional(number),
   /** The offsets that restores have skipped, each range without its `to`. It is absent if there are none. */
   gaps: optional(offsetGaps),
+  ...countsFields,
 }
 export interface OffsetsReply extends Shape<typeof offsetsFields> {}
 export const offsetsReply = object<OffsetsReply>(offsetsFields, 'OffsetsReply')
@@ -72,6 +80,8 @@ export const nodeAddresses = list(object<NodeAddress>(nodeAddressFields))
 const routeRequestFields = {
   /** Set if the client is about to produce. A node that creates topics automatically then creates a missing topic. */
   create: optional(refined(flag, { ignoreInvalid: true })),
+  /** A partition that the client needs. A node that does not know it first catches up with the metadata log. */
+  partition: optional(refined(count, { ignoreInvalid: true, checkSpelling: false })),
 }
 export interface RouteRequest extends Shape<typeof routeRequestFields> {}
 export const routeRequest = request<RouteRequest>(routeRequestFields, 'RouteRequest')
@@ -90,6 +100,7 @@ const routeFields = {
   topic: text,
   topicId: count,
   partitions: list(object<RoutePartition>(routePartitionFields)),
+  ...countsFields,
   /** Lists all nodes of the cluster, including those that have no replica of this topic. */
   nodes: nodeAddresses,
 }
@@ -123,14 +134,18 @@ export interface CreateRequest extends TopicOptionValues, Shape<typeof placement
 const createFields = { ...placementFields, ...requestOptionFields }
 export const createRequest = request<CreateRequest>(createFields, 'CreateRequest')
 
+const growthFields = {
+  /** The new number of partitions, which cannot be lower than the current one. Keys move to other partitions. */
+  partitions: optional(refined(count, { checkSpelling: false })),
+  /** Adds the partitions although the topic remembers idempotency keys, or clients of an earlier release use it. */
+  force: optional(refined(flag, { checkSpelling: false })),
+}
 /** A request to change a topic. A field that is left out keeps its value. */
-export interface AlterRequest extends Omit<CreateRequest, 'partitions'> {}
-const fixedPartitions = refined(oneOf(), {
-  description: 'left out, because the number of partitions is fixed when a topic is created',
-  checkSpelling: false,
-})
-export const alterRequest = request<AlterRequest & { readonly partitions?: never }>(
-  { replicas: optional(count), ...requestOptionFields, partitions: optional(fixedPartitions) },
+export interface AlterRequest
+  extends Omit<CreateRequest, 'partitions'>,
+    Shape<typeof growthFields> {}
+export const alterRequest = request<AlterRequest>(
+  { replicas: optional(count), ...requestOptionFields, ...growthFields },
   'AlterRequest',
 )
 
@@ -153,8 +168,8 @@ const closingFields = {
 /** Describes a topic. An option is absent if the cluster's version does not have it yet. */
 export interface TopicSummary
   extends SummaryOptions,
-    Shape<typeof topicFields & typeof closingFields> {}
-const summaryFields = { ...topicFields, ...summaryOptionFields, ...closingFields }
+    Shape<typeof topicFields & typeof countsFields & typeof closingFields> {}
+const summaryFields = { ...topicFields, ...summaryOptionFields, ...countsFields, ...closingFields }
 export const topicSummary = object<TopicSummary>(summaryFields, 'TopicSummary')
 
 export const deleteRequest = refined(inline({ force: option }, 'DeleteRequest'), {

@@ -2,7 +2,7 @@
 // about it. If a partition has no evidence, either the end of its log is lost, or retention has deleted the evidence.
 // The state at its log start tells which: if the deadline had passed by then, the partition cannot have joined later.
 
-import { parseShardKey, type ShardKey } from '@quorate/node/storage/log/log-entry'
+import { parseShardKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { deadlineOf } from '@quorate/protocol'
 import type {
   CommitEvidence,
@@ -48,8 +48,10 @@ export function isCommitGone(partitions: Partitions, key: ShardKey, id: string):
   return start === undefined ? isDeleted(partitions, key) : start.retiredCommit(id) !== 'no'
 }
 
-function isDeleted({ metadataIndex }: Partitions, key: ShardKey): boolean {
-  return parseShardKey(key).topicId <= metadataIndex
+/** Judges a partition that has no log. If its topic still exists, it was added in history that is lost. */
+function isDeleted({ metadataIndex, starts }: Partitions, key: ShardKey): boolean {
+  const { topicId } = parseShardKey(key)
+  return topicId <= metadataIndex && !starts.has(shardKey({ topicId, partition: 0 }))
 }
 
 /** Returns what is wrong with a transaction or a half message, if anything. `evidence` must come from all logs. */

@@ -3,6 +3,7 @@
 // The logs may end at different moments. The backup is therefore labelled salvaged, and carries a report.
 
 import type { MetadataMachine, TopicMetadata } from '@quorate/node/metadata/machine'
+import { createdIndexOf } from '@quorate/node/metadata/state'
 import { quorateErrorOf } from '@quorate/node/storage/disk/disk'
 import {
   metadataKey,
@@ -133,7 +134,7 @@ class Salvage {
     if (missing.length > 0 && !partial) throw this.#missingError(metadata, missing)
     const copied = [ofMetadata, ...wanted.map((each) => this.#copyPartition(metadata, each))]
     const logs = copied.map((log) => this.#uncopied.compare(log))
-    this.#noteUnlistedTopics(metadata)
+    this.#noteUnlisted(metadata)
     const damaged = logs.filter(({ origin }) => origin.state !== 'whole')
     if (damaged.length > 0 && !partial) throw damageError(damaged)
     const origins = new Map(logs.map(({ shard, origin }) => [shardKey(shard.shard), origin]))
@@ -180,11 +181,13 @@ class Salvage {
     return { shard: writer.finish(topic.name), origin }
   }
 
-  /** A topic that the metadata does not list is not copied, but the metadata of a later survivor may list it. */
-  #noteUnlistedTopics(metadata: MetadataMachine): void {
-    const reason = `the replica on ${this.#node} was not copied, because the metadata did not list the topic when that node was read`
+  /** A partition that the metadata does not list is not copied, but the metadata of a later survivor may list it. */
+  #noteUnlisted(metadata: MetadataMachine): void {
     for (const [key, replicas] of this.#survivor.replicas) {
-      if (key === metadataKey || metadata.topicById(parseShardKey(key).topicId)) continue
+      const { topicId, partition } = parseShardKey(key)
+      const topic = metadata.topicById(topicId)
+      if (key === metadataKey || topic?.partitions[partition] !== undefined) continue
+      const reason = `the replica on ${this.#node} was not copied, because the metadata did not list the ${topic ? 'partition' : 'topic'} when that node was read`
       for (const replica of replicas) this.#uncopied.add(this.#node, replica, reason)
     }
   }
@@ -226,10 +229,10 @@ class Salvage {
     if (this.#replicasOf(metadata, shard).length > 0 || this.#earlier.has(shardKey(shard)))
       return false
     const isAssigned = metadata.assignmentOf(shard, this.#node) !== undefined
-    // A topic's id is the index of the metadata entry that created it.
+    const createdIndex = createdIndexOf(topic, shard.partition)
     const ownMetadata = this.#survivor.replicas.get(metadataKey) ?? []
-    const knowsTopic = ownMetadata.some(({ last }) => topic.id <= last.index)
-    return !isAssigned || !knowsTopic || topic.id <= this.#survivor.executedIndex
+    const isKnown = ownMetadata.some(({ last }) => createdIndex <= last.index)
+    return !isAssigned || !isKnown || createdIndex <= this.#survivor.executedIndex
   }
 
   #missingError(metadata: MetadataMachine, missing: readonly Wanted[]): QuorateError {

@@ -11,7 +11,13 @@ import type {
 } from '@quorate/client'
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { counted, roughSizeText, topicOptionText } from '@quorate/node/text/units'
-import { OffsetGaps, type TopicOption, topicOptionList, unlimited } from '@quorate/protocol/private'
+import {
+  OffsetGaps,
+  type TopicOption,
+  topicOptionList,
+  topicOptions,
+  unlimited,
+} from '@quorate/protocol/private'
 import {
   checkTopic,
   durationMs,
@@ -44,7 +50,7 @@ export function define(topic: CliCommand): void {
     .description('create a topic')
     .option(
       '--partitions <count>',
-      'number of partitions, 1 to 1024; it cannot be changed later (default: 6)',
+      'number of partitions, 1 to 1024; it can be raised later, but not lowered (default: 6)',
     )
     .option(
       '--replicas <count>',
@@ -60,9 +66,20 @@ export function define(topic: CliCommand): void {
     .description('change the given options of a topic; the others keep their values')
     .option('--replicas <count>', 'replicas per partition, 1 to 5')
   addTopicOptions(alter, false)
-    .option('--partitions <count>', 'not supported: the number of partitions cannot be changed')
-    .option('--yes', 'do not ask for confirmation of a change that deletes data or replicas')
+    .option(
+      '--partitions <count>',
+      'add partitions until the topic has this many, at most 1024; keys move to other partitions',
+    )
+    .option(
+      '--force',
+      'add partitions although the topic remembers idempotency keys, or clients of an earlier release use it',
+    )
+    .option(
+      '--yes',
+      'do not ask for confirmation of a change that deletes data or replicas, or adds partitions',
+    )
     .example('quorate topic alter orders --retention 30d')
+    .example('quorate topic alter orders --partitions 12')
     .action(runAlter)
   topic
     .command('ls')
@@ -277,19 +294,21 @@ async function runRemove(name: string, options: RemoveOptions): Promise<void> {
 }
 
 interface AlterOptions extends CreateOptions {
+  readonly force?: boolean
   readonly yes?: boolean
 }
 
 /**
  * Changes a topic's settings. Without `--yes`, it asks for confirmation if the change deletes data or replicas,
- * because deleted data cannot be restored and a user may mistake `30m` for 30 months.
+ * because deleted data cannot be restored and a user may mistake `30m` for 30 months. It also asks before it adds
+ * partitions, which cannot be removed again.
  */
 async function runAlter(name: string, options: AlterOptions): Promise<void> {
-  if (options.partitions !== undefined) {
+  const { force = false } = options
+  if (force && options.partitions === undefined)
     throw new UsageError(
-      '--partitions is fixed when a topic is created; a group can have more members than partitions',
+      '--force applies only to --partitions; to skip the confirmation, use --yes',
     )
-  }
   const settings = createSettings(options)
   if (Object.keys(settings).length === 0) {
     throw new UsageError('nothing to change: give an option, e.g. --retention 30d')
@@ -297,19 +316,42 @@ async function runAlter(name: string, options: AlterOptions): Promise<void> {
   await checkTopic(name)
   if (options.yes !== true) {
     const before = await withClient(options, ({ admin }) => admin.describeTopic(name))
-    const less = reductions(before, settings).join(', ')
-    const undone = `topic ${name} was not altered (${less})`
-    const question = `alter topic ${name} (${less})? Data beyond the new limits will be deleted.`
-    if (less !== '') await confirmByName(question, name, undone)
+    const less = reductions(before, settings)
+    const { partitions = 0 } = settings
+    const grows = partitions > before.partitions
+    if (grows) process.stderr.write(growthWarning(before, force))
+    const changes = [
+      ...less,
+      ...(grows ? [`partitions from ${before.partitions} to ${partitions}`] : []),
+    ].join(', ')
+    const undone = `topic ${name} was not altered (${changes})`
+    const loss = less.length > 0 ? ' Data beyond the new limits will be deleted.' : ''
+    if (changes !== '')
+      await confirmByName(`alter topic ${name} (${changes})?${loss}`, name, undone)
   }
   printSummary(
     options.output,
-    await withClient(options, ({ admin }) => admin.alterTopic(name, settings)),
+    await withClient(options, ({ admin }) => admin.alterTopic(name, { ...settings, force })),
   )
   if (settings.replicas === undefined) return
   process.stderr.write(
     `the partitions are changed a few at a time; to see the progress: quorate topic describe ${name}\n`,
   )
+}
+
+function growthWarning(topic: TopicSummary, isForced: boolean): string {
+  const option = topicOptions.idempotencyWindowMs
+  const window = topicOptionText(option, topic.idempotencyWindowMs ?? option.default)
+  const lines = [
+    "Adding partitions moves keys, so a key's new records can overtake its old ones. Partitions cannot be removed.",
+    'To keep the order, first stop the producers and wait until the lag of every group is 0.',
+    topic.cleanupPolicy?.includes('compact') &&
+      'Compaction never removes the value that a moved key has in its old partition.',
+    isForced &&
+      `Idempotency keys are remembered for ${window}. A send from that time that is repeated can be stored again.`,
+    isForced && 'Clients of an earlier release can no longer use the topic.',
+  ]
+  return `${lines.filter(Boolean).join('\n')}\n`
 }
 
 function reductions(before: TopicSummary, settings: AlterTopicOptions): string[] {

@@ -101,7 +101,13 @@ export interface CreateTopicOptions extends CallSettings, TopicSettings {
 }
 
 /** Options of `admin.alterTopic`. Settings that you leave out keep their current values. */
-export interface AlterTopicOptions extends CallSettings, Omit<TopicSettings, 'partitions'> {}
+export interface AlterTopicOptions extends CallSettings, TopicSettings {
+  /**
+   * Adds `partitions` although the topic remembers idempotency keys, or clients of an earlier release use it. A
+   * repeated send can then be stored again, and those clients fail. Default: false.
+   */
+  readonly force?: boolean
+}
 
 /** Options of `admin.deleteTopic`. */
 interface DeleteTopicOptions extends CallSettings {
@@ -173,7 +179,6 @@ export interface PartitionOffset {
 
 const creation: KnownOptions<CreateTopicOptions> = {
   ...callSettings,
-  partitions: true,
   ...alterable,
   ifNotExists: true,
 }
@@ -234,20 +239,21 @@ export class Admin {
    * Changes the given settings of a topic, and resolves with all its settings. Changing the retention also
    * adjusts `segmentBytes` and `segmentTime`, unless you have set them yourself. A new number of `replicas`
    * takes effect through moves in the background, which `clusterStatus` shows.
+   *
+   * A higher number of `partitions` adds empty partitions. Keys then move, so a key's new records can overtake its old
+   * ones. The call rejects with QUORATE_TOPIC_IN_USE if that needs `force`.
    */
   async alterTopic(topic: TopicName, options: AlterTopicOptions): Promise<TopicSummary> {
     const name = topicName(topic)
-    if (isGiven((options as TopicSettings | undefined)?.partitions)) {
-      throw invalid('alterTopic: the number of partitions is fixed when a topic is created')
-    }
-    checkOptions('alterTopic', options, { ...callSettings, ...alterable })
-    const request: AlterRequest = topicRequest(options)
+    checkOptions('alterTopic', options, { ...callSettings, ...alterable, force: true })
+    const request = topicRequest(options)
     if (Object.keys(request).length === 0) {
       throw invalid(`alterTopic: nothing to change; it takes ${Object.keys(alterable).join(', ')}`)
     }
     const rest =
       'idempotencyWindowMs' in request ? await awaitUpgrade(this.#core, options) : options
-    const reply = await adminCall(this.#core, { verb: 'alter', topic: name, body: request }, rest)
+    const body: AlterRequest = flag('force', options.force) ? { ...request, force: true } : request
+    const reply = await adminCall(this.#core, { verb: 'alter', topic: name, body }, rest)
     checkUnderstood(reply, request)
     return reply
   }

@@ -15,7 +15,7 @@ import type { KnownOptions } from '../common/options.ts'
 
 /** The settings of a topic, as `createTopic` and `alterTopic` take them. */
 export interface TopicSettings {
-  /** The number of partitions, from 1 to 1,024. It cannot be changed later. Default: 6. */
+  /** The number of partitions, from 1 to 1,024. It can be raised later, but not lowered. Default: 6. */
   readonly partitions?: number
   /**
    * The number of copies of each partition, from 1 to 5. Default: 3, or the number of nodes if there are
@@ -80,9 +80,10 @@ export interface TopicSettings {
 }
 
 export const alterable = {
+  partitions: true,
   replicas: true,
   ...Object.fromEntries(topicOptionList.map(({ clientName }) => [clientName, true])),
-} as KnownOptions<Omit<TopicSettings, 'partitions'>>
+} as KnownOptions<TopicSettings>
 
 export function topicRequest(settings: TopicSettings): CreateRequest {
   const { partitions, replicas } = settings
@@ -155,8 +156,8 @@ export function checkSame(
   const list = differences.map(({ name, actual, wanted }) => `${name} ${actual}, not ${wanted}`)
   const changes = differences.map(({ name, wanted }) => `${name}: ${wanted}`).join(', ')
   const next =
-    request.partitions !== undefined && request.partitions !== found.partitions
-      ? 'The number of partitions cannot be changed, so leave that option out or choose another name'
+    request.partitions !== undefined && request.partitions < found.partitions
+      ? 'Partitions cannot be removed, so leave that option out or choose another name'
       : `To change that, call admin.alterTopic('${found.topic}', { ${changes} })`
   throw new QuorateError('QUORATE_TOPIC_EXISTS', `${found.topic} has ${list.join('; ')}. ${next}`)
 }

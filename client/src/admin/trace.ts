@@ -114,11 +114,22 @@ class KeySearch {
 
   async last(): Promise<TraceRequest[]> {
     const limit = wholeNumber('limit', this.#options.limit ?? 10, 1, 1000)
-    const { partitions } = await this.#call({ verb: 'route', body: {} })
-    const partition = wholeNumber(
-      'partition',
-      this.#options.partition ?? partitionForKey(this.#key, partitions.length),
-    )
+    const { partitions, partitionCounts = [partitions.length] } = await this.#call({
+      verb: 'route',
+      body: {},
+    })
+    const { partition: given } = this.#options
+    // In a topic that has grown, the key's newest records are in its latest partition.
+    const searched = isGiven(given)
+      ? [wholeNumber('partition', given)]
+      : partitionCounts.map((count) => partitionForKey(this.#key, count)).reverse()
+    const found: TraceRequest[] = []
+    for (const partition of new Set(searched))
+      if (found.length < limit) found.push(...(await this.#lastIn(partition, limit - found.length)))
+    return found
+  }
+
+  async #lastIn(partition: number, limit: number): Promise<TraceRequest[]> {
     const offsetAt = (at: 'earliest' | 'latest'): Promise<ReplyOf<'offsets'>> =>
       this.#call({ verb: 'offsets', body: { partition, at } })
     const { offset: start, gaps } = await offsetAt('earliest')

@@ -42,6 +42,8 @@ export interface ClientLimits {
   readonly confirmingAttemptMs: number
   /** The timeout of one attempt to look up a topic's leaders (its route), after which the client asks another node. */
   readonly routeAttemptMs: number
+  /** A route that is in use is read again at this age, in case the client has missed that partitions were added. */
+  readonly routeAgeMs: number
   /** The default time limit for all attempts of a small request, after which it fails with QUORATE_TIMEOUT. */
   readonly callDeadlineMs: number
   /** A write request is sent again when it has had no reply for this long. */
@@ -116,6 +118,7 @@ export const defaultLimits: ClientLimits = {
   gatheringAttemptMs: 4_000,
   confirmingAttemptMs: 15_000,
   routeAttemptMs: 1_000,
+  routeAgeMs: 30_000,
   callDeadlineMs: 10_000,
   writeTimeoutMs: 5_000,
   resendMs: 1_800_000,

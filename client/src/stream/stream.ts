@@ -58,7 +58,7 @@ export interface StreamOptions {
    * offset for each partition, or `{ partition, offset }` to read only that partition.
    */
   readonly from?: StreamFrom
-  /** The numbers of the partitions to read. Not available for a pattern. Default: all partitions. */
+  /** The numbers of the partitions to read. Not available for a pattern. Default: all, including those added later. */
   readonly partitions?: readonly number[]
   /**
    * Yields only the records with this key, in order. The client fetches the key's whole partition, or

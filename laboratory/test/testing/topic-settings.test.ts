@@ -18,7 +18,7 @@ test('programs that all create a topic if it does not exist get the same one, or
   ).rejects.toMatchObject({
     code: 'QUORATE_TOPIC_EXISTS',
     detail:
-      "orders has partitions 1, not 2; unsettled 'expire', not 'keep'. The number of partitions cannot be changed, so leave that option out or choose another name",
+      "orders has partitions 1, not 2; unsettled 'expire', not 'keep'. To change that, call admin.alterTopic('orders', { partitions: 2, unsettled: 'keep' })",
   })
 })
 
@@ -57,7 +57,7 @@ test('a program alters what it names, and is told what cannot be altered', async
   const altered = await admin.alterTopic(orders, { retention: 'unlimited', replicas: 1 })
   expect(altered).toEqual({ ...created, retentionMs: -1, replicas: 1 })
   await expect(admin.alterTopic(orders, {})).rejects.toThrow('nothing to change')
-  await expect(admin.alterTopic(orders, { partitions: 2 } as never)).rejects.toThrow('is fixed')
+  await expect(admin.alterTopic(orders, { partitions: 1025 })).rejects.toThrow('at most 1024')
   await expect(admin.alterTopic(orders, { unsettled: 'drop' } as never)).rejects.toThrow('"drop"')
   await cluster.advance('7s')
   expect((await admin.describeTopic(orders)).partitionStates[0]!.replicas).toHaveLength(1)

@@ -5,6 +5,7 @@ import type { ActorRef } from '@quorate/actors'
 import { type Peers, together } from '../api/peers.ts'
 import type { LedShard, MetadataLog, NodeContext } from '../handlers/common/context.ts'
 import { LongPolls } from '../handlers/common/long-polls.ts'
+import { OlderClients } from '../handlers/common/older-clients.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import type { PartitionDirectory } from '../partition/partition-directory.ts'
 import { BackupSource } from '../replication/backup-source.ts'
@@ -93,6 +94,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     secrets: parts.secrets,
     groups,
     longPolls: new LongPolls(),
+    olderClients: new OlderClients(),
     held,
     checks,
     deadLetterIndexes,

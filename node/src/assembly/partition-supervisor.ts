@@ -12,6 +12,7 @@ import type {
   PartitionActorOptions,
   PartitionDependencies,
 } from '../partition/partition-options.ts'
+import { termsSkipped } from '../partition/restore/restore-entries.ts'
 import { ApplyHistory } from '../replication/apply-history.ts'
 import { ShardNodes } from '../replication/shard-nodes.ts'
 import { metadataShard, type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
@@ -279,12 +280,14 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
 
   #create(replica: HostedReplica, assignment: Assignment): void {
     const { self } = this.#context
-    const { shard, replicaId, configuration } = assignment
+    const { shard, replicaId, configuration, initial, afterRestore } = assignment
+    // Kafka clients that outlive a restore ignore a leader whose term is below one that they saw in the lost history.
+    const term = initial ? termsSkipped * (afterRestore?.restores ?? 0) : 0
     this.#options.storage.createReplica(
       shard,
       replicaId,
       configuration,
-      { term: 0, votedFor: 0 },
+      { term, votedFor: 0 },
       Math.min(replica.createdIndex, this.#executedBut(replica)),
       (error) => self.reply({ type: 'created', assignment, error }),
     )
@@ -343,6 +346,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
       giveUp: () => self.reply({ type: 'give-up', replica }),
       shard,
       config,
+      firstGapAgeMs: assignment.afterRestore?.ageMs,
       topic: () => metadata().topicById(shard.topicId),
       nodes: new ShardNodes(places),
       hosted: (host) => {

@@ -79,6 +79,16 @@ const alterTopic = withKind('alter-topic', {
   config: topicConfigSchema,
 })
 
+/** Adds empty partitions to a topic, until it has `partitions` of them. Needs feature level 7. */
+const growTopic = withKind('grow-topic', {
+  topicId,
+  partitions: count,
+  /** The number of restores from a backup that the topic has gone through. */
+  restores: count,
+  /** The replicas of the added partitions. */
+  placement: s.list(places),
+})
+
 /** Deletes the topic that has both this name and this id. If `topicId` is 0, only the name must match. */
 const deleteTopic = withKind('delete-topic', { name: s.text, topicId })
 
@@ -319,6 +329,7 @@ export const accessSchemas = [
 const commandSchema = s.tagged('kind', [
   createTopic,
   alterTopic,
+  growTopic,
   deleteTopic,
   markSchema,
   closeTopic,
@@ -353,6 +364,7 @@ export type JoinGroup = ValueOf<typeof joinGroup | typeof joinLetters>
 export type SetRebalancing = ValueOf<typeof rebalancingSchema>
 export type CreateTopic = ValueOf<typeof createTopic>
 export type AlterTopic = ValueOf<typeof alterTopic>
+export type GrowTopic = ValueOf<typeof growTopic>
 export type DeleteTopic = ValueOf<typeof deleteTopic>
 export type CloseTopic = ValueOf<typeof closeTopic>
 export type RegisterNode = ValueOf<typeof registerNode>

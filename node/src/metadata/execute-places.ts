@@ -22,7 +22,13 @@ import type {
 } from './commands.ts'
 import { metadataPlaceOf, replaceMetadataPlace } from './execute-nodes.ts'
 import { type CommandPosition, type Execution, refused, unchanged } from './execution.ts'
-import { isAlive, type MetadataState, type TopicMetadata, wantedReplicas } from './state.ts'
+import {
+  isAlive,
+  type MetadataState,
+  type TopicMetadata,
+  type TopicPartition,
+  wantedReplicas,
+} from './state.ts'
 
 /**
  * Returns the partition's replica on a node, if any. A replica that is being removed is returned too, so that a move
@@ -31,13 +37,13 @@ import { isAlive, type MetadataState, type TopicMetadata, wantedReplicas } from 
 export function placeOn(
   state: MetadataState,
   topicId: number,
-  { replicas, removing }: PartitionPlaces,
+  { partition, replicas, removing }: TopicPartition,
   nodeId: string,
 ): ReplicaPlace | undefined {
   const isHere = (place: ReplicaPlace) => place.nodeId === nodeId
   return (
     replicas.find(isHere) ??
-    removing.findLast((place) => isHere(place) && isAlive(state, place, topicId))
+    removing.findLast((place) => isHere(place) && isAlive(state, place, { topicId, partition }))
   )
 }
 
@@ -106,7 +112,7 @@ export function changeProblem(
 function wantedPlaces(
   state: MetadataState,
   topicId: number,
-  places: PartitionPlaces,
+  places: TopicPartition,
   { replicas }: ChangeReplicas,
   { index }: CommandPosition,
 ): ReplicaPlace[] {
@@ -176,7 +182,7 @@ function bury(
   { index }: CommandPosition,
 ): void {
   const { nodeId, replicaId } = place
-  if (!isAlive(state, place, topicId)) return
+  if (!isAlive(state, place, { topicId, partition })) return
   if (topicId === metadataShard.topicId && state.nodes.get(nodeId)?.leaving === true) return
   const tombstone = { topicId, partition, nodeId, replicaId, deletedIndex: index }
   state.replicaTombstones.set(replicaId, tombstone)
@@ -240,7 +246,7 @@ export function setMetadataVoters(
 function metadataPlacesOn(state: MetadataState, nodeId: string): ReplicaPlace[] {
   const { removing, voters, learners } = state.metadataPlaces
   return [...removing, ...voters, ...learners].filter(
-    (place) => place.nodeId === nodeId && isAlive(state, place, metadataShard.topicId),
+    (place) => place.nodeId === nodeId && isAlive(state, place, metadataShard),
   )
 }
 

@@ -1,14 +1,15 @@
-// Applies the commands that create, alter and delete topics. The functions do no IO, and execute.ts calls them. The
+// Applies the commands that create, alter, grow and delete topics. The functions do no IO, and execute.ts calls them. The
 // leader also calls the validation functions here, to refuse an invalid request before it is proposed.
 import { isLetterTopic, validTopicName } from '@quorate/protocol'
 import { kafkaTopicName } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
 import { MachineDisagreement } from '../replication/disagreement.ts'
-import type { AlterTopic, CreateTopic, DeleteTopic } from './commands.ts'
+import type { AlterTopic, CreateTopic, DeleteTopic, GrowTopic } from './commands.ts'
 import { stayingNodes } from './execute-nodes.ts'
 import { type CommandPosition, type Execution, inRange, refused, unchanged } from './execution.ts'
 import { inheritedReduction, reductionAfter } from './reduced-topics.ts'
 import {
+  type CommandReply,
   isAlive,
   type MetadataState,
   type Tombstone,
@@ -50,7 +51,11 @@ export function createTopic(
 }
 
 /** Verifies the leader's placement and returns the next free replica id. Throws MachineDisagreement. */
-function checkPlacement(state: MetadataState, command: CreateTopic, index: number): number {
+function checkPlacement(
+  state: MetadataState,
+  command: Pick<CreateTopic, 'placement' | 'replicas'>,
+  index: number,
+): number {
   let nextReplicaId = state.nextReplicaId
   for (const [partition, places] of command.placement.entries()) {
     if (places.length !== command.replicas) {
@@ -111,6 +116,67 @@ export function alterTopic(
   return { reply: { topicId }, change: { kind: 'topic-altered', topic } }
 }
 
+/** Adds partitions to a topic. It does nothing if the topic has that many already. */
+export function growTopic(
+  state: MetadataState,
+  { topicId, partitions: count, restores, placement }: GrowTopic,
+  { index, appendTimeMs }: CommandPosition,
+): Execution {
+  const old = state.topics.get(topicId)
+  if (old === undefined) return refused('QUORATE_UNKNOWN_TOPIC', `topic ${topicId}`)
+  const refusal = growthRefusal(state, old, count)
+  if (refusal !== undefined) return { reply: { error: refusal } }
+  const before = old.partitions.length
+  if (count === before) return { reply: { topicId } }
+  if (before + placement.length !== count)
+    throw new MachineDisagreement(index, `${placement.length} partitions do not make ${count}`)
+  state.nextReplicaId = checkPlacement(state, { placement, replicas: wantedReplicas(old) }, index)
+  const added = placement.map((replicas, at) => ({
+    partition: before + at,
+    replicas,
+    removing: [],
+  }))
+  const ageMs = appendTimeMs - old.createdAtMs
+  const growth = { index, before, ...(restores > 0 && { afterRestore: { restores, ageMs } }) }
+  // The fields keep the order of the schema in machine-codec.ts, so that equal states have equal bytes.
+  const { id, name, createdAtMs, config, partitions, growths = [], ...later } = old
+  const topic: TopicMetadata = {
+    ...{ id, name, createdAtMs, config },
+    partitions: [...partitions, ...added],
+    growths: [...growths, growth],
+    ...later,
+  }
+  state.topics.set(topicId, topic)
+  state.partitionCount += added.length
+  return { reply: { topicId }, change: { kind: 'topic-altered', topic } }
+}
+
+/** Says why the topic cannot have `count` partitions. Returns undefined if it can, or has that many already. */
+export function growthRefusal(
+  state: MetadataState,
+  topic: TopicMetadata,
+  count: number,
+): CommandReply['error'] {
+  const { name, partitions } = topic
+  const { partitionsPerTopicMax, partitionsMax } = limits
+  const invalid = (detail: string) => ({ code: 'QUORATE_INVALID_ARGUMENT', detail }) as const
+  if (count === partitions.length) return undefined
+  if (!validTopicName(name))
+    return { code: 'QUORATE_INVALID_TOPIC', detail: `${name} always has one partition` }
+  if (state.closingTopics.has(topic.id))
+    return { code: 'QUORATE_UNKNOWN_TOPIC', detail: `${name} is being deleted` }
+  if (count < partitions.length)
+    return invalid(
+      `partitions is ${count}, but ${name} has ${partitions.length}, and partitions cannot be removed`,
+    )
+  if (count > partitionsPerTopicMax)
+    return invalid(`partitions is ${count}, but a topic can have at most ${partitionsPerTopicMax}`)
+  if (state.partitionCount + count - partitions.length > partitionsMax)
+    return invalid(`the cluster has ${state.partitionCount} of ${partitionsMax} partitions already`)
+  const detail = nodeShortage(state, wantedReplicas(topic))
+  return detail === undefined ? undefined : { code: 'QUORATE_NOT_ENOUGH_NODES', detail }
+}
+
 export function markDeciding(state: MetadataState, topicId: number): Execution {
   if (!state.topics.has(topicId)) return refused('QUORATE_UNKNOWN_TOPIC', `topic ${topicId}`)
   state.decidingTopics.add(topicId)
@@ -168,7 +234,7 @@ function remove(state: MetadataState, topic: TopicMetadata, entry: CommandPositi
     deletedIndex: entry.index,
     replicas: topic.partitions.flatMap(({ partition, replicas, removing }) =>
       [...replicas, ...removing]
-        .filter((place) => isAlive(state, place, topic.id))
+        .filter((place) => isAlive(state, place, { topicId: topic.id, partition }))
         .map(({ nodeId, replicaId }) => ({ partition, nodeId, replicaId })),
     ),
   }

@@ -35,6 +35,7 @@ import {
   closeOrDelete,
   createTopic,
   deleteTopic,
+  growTopic,
   markDeciding,
 } from './execute-topics.ts'
 import { type CommandPosition, type Execution, inRange, refused, unchanged } from './execution.ts'
@@ -53,6 +54,8 @@ export function execute(
       return createTopic(state, command, entry)
     case 'alter-topic':
       return alterTopic(state, command, entry)
+    case 'grow-topic':
+      return growTopic(state, command, entry)
     case 'delete-topic':
       return deleteTopic(state, command, entry)
     case 'register-kafka-group':

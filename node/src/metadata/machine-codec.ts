@@ -144,6 +144,15 @@ const fieldsSchema: Schema<MetadataFields> = s.strict({
           first: s.optional(places),
         }),
       ),
+      growths: s.optional(
+        s.list(
+          s.strict({
+            index: s.integer,
+            before: s.integer,
+            afterRestore: s.optional(s.strict({ restores: s.integer, ageMs: s.integer })),
+          }),
+        ),
+      ),
       replicasBeforeRestore: s.optional(s.integer),
       altered: s.optional(
         s.strict({ index: s.integer, replicas: s.integer, firstConfig: topicConfigSchema }),

@@ -24,6 +24,7 @@ import {
   type CreateTopic,
   type DeleteTopic,
   degradeSchema,
+  type GrowTopic,
   groupSchemas,
   isGroupCommand,
   kafkaAddressSchema,
@@ -37,13 +38,13 @@ import {
 } from './commands.ts'
 import { metadataPlaceOf, replicaCountOf, stayingNodes } from './execute-nodes.ts'
 import { changeProblem, placeOn } from './execute-places.ts'
-import { nodeShortage, topicShapeProblem, topicToDelete } from './execute-topics.ts'
+import { growthRefusal, nodeShortage, topicShapeProblem, topicToDelete } from './execute-topics.ts'
 import { kafkaTopicShape } from './kafka-groups.ts'
 import { letterTopicOf, letterTopicShape } from './letter-topics.ts'
 import type { MetadataMachine } from './machine.ts'
 import { placeReplicas } from './placement.ts'
 import { fromReleasedRequest, toReleasedRequest } from './released-forms.ts'
-import type { MetadataState } from './state.ts'
+import { type MetadataState, wantedReplicas } from './state.ts'
 import { alteredConfig, topicConfig, topicOptionsSchema } from './topic-config.ts'
 import { Topology } from './topology.ts'
 import { loadByNode } from './views.ts'
@@ -66,6 +67,12 @@ const alterRequest = withKind('alter-topic', {
   name: text,
   replicas: s.optionalOrUndefined(s.count),
   config: topicOptionsSchema,
+})
+
+const growRequest = withKind('grow-topic', {
+  topicId: s.count,
+  partitions: s.count,
+  restores: s.count,
 })
 
 const deleteRequest = withKind('delete-topic', {
@@ -95,6 +102,7 @@ const requestSchema = s.tagged('kind', [
   kafkaAddressSchema,
   createRequest,
   alterRequest,
+  growRequest,
   deleteRequest,
   replicasRequest,
   // `groupId` identifies the group record whose topic produced the group's first dead letter.
@@ -143,6 +151,7 @@ export function levelOfRequest(request: MetadataRequest): number {
     case 'mark-deciding':
     case 'create-letter-topic':
       return heldLevel
+    case 'grow-topic':
     case 'create-kafka-topic':
     case 'set-kafka-address':
     case 'register-kafka-group':
@@ -168,7 +177,7 @@ export function levelOfRequest(request: MetadataRequest): number {
  * new replica ids continue from its counter. Throws a QuorateError if no valid command can be built. All other refusals
  * are decided by `apply`.
  *
- * The replicas of a new topic are placed on nodes that are down only if too few nodes are up.
+ * The replicas of new partitions are placed on nodes that are down only if too few nodes are up.
  */
 export function commandFor(
   request: MetadataRequest,
@@ -191,6 +200,8 @@ export function commandFor(
       return createTopic({ ...request, ...kafkaTopicShape(state) }, state, isUp)
     case 'alter-topic':
       return alterTopic(request, state)
+    case 'grow-topic':
+      return growTopic(request, state, isUp)
     case 'delete-topic':
       return removal(request, state)
     case 'remove-group':
@@ -244,6 +255,30 @@ function createTopic(
   if (problem !== undefined) throw new QuorateError('QUORATE_INVALID_ARGUMENT', problem)
   const shortage = nodeShortage(state, replicas)
   if (shortage !== undefined) throw new QuorateError('QUORATE_NOT_ENOUGH_NODES', shortage)
+  const placement = newPlacement(state, partitions, replicas, isUp)
+  return { kind: 'create-topic', requestId: request.requestId, name, replicas, config, placement }
+}
+
+/** A growth that `apply` will refuse gets no placement. */
+function growTopic(
+  request: ValueOf<typeof growRequest>,
+  state: MetadataState,
+  isUp: (nodeId: string) => boolean,
+): GrowTopic {
+  const topic = state.topics.get(request.topicId)
+  const added = request.partitions - (topic?.partitions.length ?? 0)
+  if (topic === undefined || added <= 0 || growthRefusal(state, topic, request.partitions))
+    return { ...request, placement: [] }
+  return { ...request, placement: newPlacement(state, added, wantedReplicas(topic), isUp) }
+}
+
+/** Chooses the nodes and the replica ids of new partitions. The cluster must have at least `replicas` nodes. */
+function newPlacement(
+  state: MetadataState,
+  partitions: number,
+  replicas: number,
+  isUp: (nodeId: string) => boolean,
+): CreateTopic['placement'] {
   const all = stayingNodes(state)
   const up = all.filter(isUp)
   const placed = placeReplicas({
@@ -254,14 +289,13 @@ function createTopic(
     topology: new Topology(state.nodes.values()),
   })
   let nextReplicaId = state.nextReplicaId
-  const placement = placed.map((nodes) =>
+  return placed.map((nodes) =>
     nodes.map((nodeId) => {
       const replicaId = nextReplicaId
       nextReplicaId += 1
       return { nodeId, replicaId }
     }),
   )
-  return { kind: 'create-topic', requestId: request.requestId, name, replicas, config, placement }
 }
 
 function changeReplicas(request: ChangeReplicasRequest, state: MetadataState): ChangeReplicas {

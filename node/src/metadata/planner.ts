@@ -293,7 +293,9 @@ function resizeSteps(state: MetadataState, isUp: Up): PlannedStep[] {
       if (places.replicas.length === count || (free <= 0 && !isMoving)) continue
       const holders = places.removing
         .filter(
-          (place) => isAlive(state, place, topic.id) && !state.nodes.get(place.nodeId)!.leaving,
+          (place) =>
+            isAlive(state, place, { topicId: topic.id, partition: places.partition }) &&
+            !state.nodes.get(place.nodeId)!.leaving,
         )
         .map(({ nodeId }) => nodeId)
       const nodes =

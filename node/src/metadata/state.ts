@@ -5,6 +5,7 @@ import type { Degradation, ErrorCode } from '@quorate/protocol'
 import type { StoredTable } from '../access/stored-table.ts'
 import { groupsLevel, heldLevel } from '../limits/level.ts'
 import type { MetadataPlaces, PartitionPlaces, ReplicaPlace } from '../replication/places.ts'
+import type { ShardId } from '../storage/log/log-entry.ts'
 import { AccessState } from './access-state.ts'
 import { type GroupFields, GroupTable } from './group-table.ts'
 import type { TopicConfig } from './topic-config.ts'
@@ -37,6 +38,21 @@ export interface TopicPartition extends PartitionPlaces {
   readonly partition: number
 }
 
+/** Describes one addition of partitions to a topic. */
+export interface TopicGrowth {
+  /** The index of the metadata entry that added the partitions. */
+  readonly index: number
+  /** The number of partitions before the addition, which is also the number of the first added partition. */
+  readonly before: number
+  /** Present if the topic comes from a backup. The history that the restore has lost may have had these partitions. */
+  readonly afterRestore?: {
+    /** The number of restores that the topic had gone through. */
+    readonly restores: number
+    /** The age of the topic when the partitions were added. */
+    readonly ageMs: number
+  }
+}
+
 export interface TopicMetadata {
   /** The index of the metadata entry that created the topic. It is never reused. */
   readonly id: number
@@ -46,6 +62,8 @@ export interface TopicMetadata {
   readonly config: TopicConfig
   /** The partitions, indexed by their number. */
   readonly partitions: readonly TopicPartition[]
+  /** The additions of partitions, oldest first. Invariant: it is never empty, and absent below `kafkaLevel`. */
+  readonly growths?: readonly TopicGrowth[]
   /**
    * The number of replicas that the topic had before a restore into fewer nodes. A rebalance gives them back. Invariant:
    * it is above `wantedReplicas`, and absent below `reducedTopicsLevel`.
@@ -64,6 +82,35 @@ export interface TopicMetadata {
 
 export function wantedReplicas({ altered, partitions }: TopicMetadata): number {
   return altered?.replicas ?? partitions[0]?.replicas.length ?? 0
+}
+
+/** Returns the addition that made a partition, or undefined if the topic was created with that partition. */
+export function growthOf({ growths }: TopicMetadata, partition: number): TopicGrowth | undefined {
+  return growths?.findLast(({ before }) => before <= partition)
+}
+
+/** Returns the index of the metadata entry that created a partition. */
+export function createdIndexOf(topic: TopicMetadata, partition: number): number {
+  return growthOf(topic, partition)?.index ?? topic.id
+}
+
+/** Returns true if the partition was added after the group had registered at the topic, which it must then read whole. */
+export function isAddedAfter(
+  topic: TopicMetadata,
+  partition: number,
+  group: { readonly id: number },
+): boolean {
+  return createdIndexOf(topic, partition) > group.id
+}
+
+/** Returns the number of partitions with which the topic was created. Timers and rate limits always use this number. */
+export function firstPartitionCount({ growths, partitions }: TopicMetadata): number {
+  return growths?.[0]?.before ?? partitions.length
+}
+
+/** Returns every number of partitions that the topic has had, oldest first. */
+export function partitionCountsOf({ growths = [], partitions }: TopicMetadata): number[] {
+  return [...growths.map(({ before }) => before), partitions.length]
 }
 
 export interface TombstoneReplica {
@@ -256,8 +303,10 @@ export interface MetadataFields {
 }
 
 /** Returns false if the replica was on an earlier incarnation of its node, or on a node that has left. */
-export function isAlive(state: MetadataState, place: ReplicaPlace, createdIndex: number): boolean {
+export function isAlive(state: MetadataState, place: ReplicaPlace, shard: ShardId): boolean {
   const node = state.nodes.get(place.nodeId)
+  const topic = state.topics.get(shard.topicId)
+  const createdIndex = topic === undefined ? shard.topicId : createdIndexOf(topic, shard.partition)
   return node !== undefined && (place.sinceIndex ?? createdIndex) >= node.sinceIndex
 }
 

@@ -5,9 +5,12 @@ import { type DesiredConfiguration, isPlaced, type ReplicaPlace } from '../repli
 import { metadataShard, type ShardId } from '../storage/log/log-entry.ts'
 import type { NodeLoad } from './placement.ts'
 import {
+  createdIndexOf,
+  growthOf,
   isAlive,
   type MetadataState,
   type NodeRecord,
+  type TopicGrowth,
   type TopicMetadata,
   type TopicPartition,
 } from './state.ts'
@@ -25,6 +28,8 @@ export interface Assignment {
    * not processed that entry before.
    */
   readonly createdIndex: number
+  /** Present if the partition was added to a restored topic, so that its log must begin with a gap. */
+  readonly afterRestore?: TopicGrowth['afterRestore'] | undefined
   /** True if the replica is in the partition's first Raft configuration. Any other replica starts as a learner. */
   readonly initial: boolean
   /** All replicas that may send Raft messages to this one, with the preferred leader first. */
@@ -102,17 +107,19 @@ function assignedIn(
   { partition, replicas, removing, first = replicas }: TopicPartition,
   nodeId: string,
 ): Assignment | undefined {
+  const shard = { topicId: topic.id, partition }
   const places = [...replicas, ...removing.toReversed()]
-  const own = places.find((place) => place.nodeId === nodeId && isAlive(state, place, topic.id))
+  const own = places.find((place) => place.nodeId === nodeId && isAlive(state, place, shard))
   if (own === undefined) return undefined
   const initial = own.sinceIndex === undefined
   const known = [...replicas, ...removing]
   return {
-    shard: { topicId: topic.id, partition },
+    shard,
     replicaId: own.replicaId,
     topic: topic.name,
     config: topic.altered?.firstConfig ?? topic.config,
-    createdIndex: own.sinceIndex ?? topic.id,
+    createdIndex: own.sinceIndex ?? createdIndexOf(topic, partition),
+    afterRestore: growthOf(topic, partition)?.afterRestore,
     initial,
     members: [...known, ...first.filter((place) => !isPlaced(place, known))],
     configuration: configurationOf(initial ? first : []),
@@ -154,7 +161,7 @@ export function isGoneForGood(state: MetadataState, shard: ShardId, replicaId: n
   const isReplaced = places.some(
     (other) => other.nodeId === place.nodeId && other.replicaId > replicaId,
   )
-  return isReplaced || !isAlive(state, place, shard.topicId)
+  return isReplaced || !isAlive(state, place, shard)
 }
 
 /**

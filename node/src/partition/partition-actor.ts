@@ -15,7 +15,7 @@ import { ReplicaShell } from '../replication/replica-shell.ts'
 import { dueRolls, type KeptRecords } from '../replication/retention.ts'
 import type { ShellOwner } from '../replication/shell-owner.ts'
 import type { StateReader } from '../replication/state-intake.ts'
-import { type LogEntry, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
+import { EntryType, type LogEntry, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { FrozenState } from '../storage/storage.ts'
 import type { ReplicaMeter } from './activity/replica-meter.ts'
 import { heldBytesOf } from './held/held-bytes.ts'
@@ -25,6 +25,7 @@ import { PartitionLeader } from './partition-leader.ts'
 import { type PartitionMessage, refuse, type ServedCommand } from './partition-message.ts'
 import { awaitsResize, type PartitionActorOptions, unlessOutdated } from './partition-options.ts'
 import { describeReplica, type ShardReplicaState } from './replica-description.ts'
+import { addFirstGap } from './restore/restore-entries.ts'
 
 type Running = Exclude<PartitionMessage, { type: 'recovered' | 'describe' | 'health' | 'retire' }>
 
@@ -243,7 +244,27 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   applied(entries: readonly LogEntry[]): void {
     const results = this.#results.splice(0)
-    this.#leader?.applied(entries, results)
+    if (!this.#lacksFirstGap) this.#leader?.applied(entries, results)
+    else this.#context.self.reply({ type: 'continue', run: () => this.#proposeFirstGap() })
+  }
+
+  /** True until a partition that must begin with a gap has applied it. Its leader does not become ready before that. */
+  get #lacksFirstGap(): boolean {
+    return this.#options.firstGapAgeMs !== undefined && this.#shell.machine?.nextOffset === 0
+  }
+
+  /** Also called periodically, because Raft refuses proposals during a transfer of leadership, which may then fail. */
+  #proposeFirstGap(): void {
+    const { host, machine } = this.#shell
+    const { firstGapAgeMs } = this.#options
+    if (this.#leader === undefined || firstGapAgeMs === undefined || !this.#lacksFirstGap) return
+    // A gap that an earlier leader has written is applied together with the first entry of this term.
+    if (host === undefined || machine?.applied.term !== host.term) return
+    if (host.log.entriesFrom(host.applied + 1).some(({ type }) => type === EntryType.restore))
+      return
+    const run = host.draft()
+    addFirstGap(run, firstGapAgeMs)
+    host.propose(run)
   }
 
   roleChanged(role: Role, term: number, leader: ReplicaId): void {
@@ -372,6 +393,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   maintained(maintenance: ReplicaMaintenance): void {
     if (this.leading) this.#leader!.tick()
+    else this.#proposeFirstGap()
     this.#lead(maintenance)
   }
 

@@ -23,6 +23,7 @@ import type { ReadonlyHeaders, WireReply, WireRequest } from '../../src/doors/na
 import { errorReply, type WireHandler } from '../../src/doors/nats/wire.ts'
 import type { LedShard, NodeContext, OwnStatus } from '../../src/handlers/common/context.ts'
 import { LongPolls } from '../../src/handlers/common/long-polls.ts'
+import { OlderClients } from '../../src/handlers/common/older-clients.ts'
 import { TopicIds } from '../../src/handlers/common/topic-ids.ts'
 import { createDispatch } from '../../src/handlers/dispatch.ts'
 import { peerMethods } from '../../src/handlers/modules.ts'
@@ -73,6 +74,7 @@ export class FakeNode implements NodeContext {
   changes = new ChangeLog('n1-1')
   kafka = { coordinator: undefined }
   longPolls = new LongPolls()
+  olderClients = new OlderClients()
   shares = new TimeShares({ monotonicMs: () => 0, nextTurn: (run) => this.after(0, run) })
   decoder = new BatchDecoder()
   diskMs = () => undefined

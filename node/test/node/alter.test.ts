@@ -81,7 +81,7 @@ describe('an altered topic', () => {
     })
     for (const [body, text] of [
       [{}, 'nothing to change'],
-      [{ partitions: 2 }, 'partitions is fixed'],
+      [{ partitions: 0 }, 'partitions cannot be removed'],
       [{ replicas: 0 }, 'allowed is 1 to'],
       [{ replicas: 3, retentionMs: 2000 }, 'has 1 nodes'],
       [{ retentionMs: 5 }, 'retentionMs is 5'],

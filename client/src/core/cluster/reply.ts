@@ -68,6 +68,11 @@ export function isLeaderEvent(value: unknown): value is LeaderEvent {
 
 export function isRoute(value: unknown): value is Route {
   if (!matches(operations.route.reply, value)) return false
-  const { partitions } = value
+  const { partitions, partitionCounts: counts = [partitions.length] } = value
+  if (
+    counts.at(-1) !== partitions.length ||
+    counts.some((count, at) => count <= (counts[at - 1] ?? 0))
+  )
+    return false
   return partitions.length > 0 && partitions.every(({ partition }, index) => partition === index)
 }

@@ -1,11 +1,13 @@
 // Tracks which node leads each partition. It keeps one route (the leaders of a topic's partitions) per topic
 // name, and updates it from replies and from events that nodes push. If two reports name different leaders, the
 // one with the higher Raft term wins. Routes are reread on request, with backoff. A topic that is recreated
-// under the same name is a different topic with a higher id.
+// under the same name is a different topic with a higher id. The route of one topic can gain partitions, but never
+// loses any.
 import type { TimerHandle } from '@quorate/actors'
 import {
   apiSubject,
   type LeaderHint,
+  partitionForKey,
   type QuorateError,
   type Route,
   type RouteRequest,
@@ -30,8 +32,19 @@ export interface TopicRoute {
   readonly topicId: number
   /** The leaders, by partition number. */
   readonly leaders: Leader[]
+  /** Every number of partitions that the topic has had, oldest first. Invariant: the last is `leaders.length`. */
+  partitionCounts: readonly number[]
   /** Addresses of the nodes that have a replica of some partition. */
   replicas: readonly string[]
+}
+
+/** Returns the partition of a record with a key. A timer stays where it was before any partition was added. */
+export function keyPartition(
+  { partitionCounts }: Pick<TopicRoute, 'partitionCounts'>,
+  key: Uint8Array,
+  isTimer: boolean,
+): number {
+  return partitionForKey(key, partitionCounts.at(isTimer ? 0 : -1)!)
 }
 
 export interface RoutingListener {
@@ -68,6 +81,10 @@ interface Entry {
    * have stale metadata.
    */
   createdUntilMs: number
+  /** When the route was last requested. */
+  askedMs: number
+  /** The highest partition that somebody needs although the route lacks it. */
+  expected: number | undefined
 }
 
 /** How many consecutive replies must say that a topic is unknown before the client believes it. */
@@ -118,12 +135,35 @@ export class RouteTable {
     }, pauseMs)
   }
 
+  /**
+   * Says that a partition is needed. If the route lacks it, the next route that listeners get comes from a node that has
+   * caught up with the metadata, so it shows whether the partition has been added.
+   */
+  expect(topic: string, partition: number): void {
+    if (this.#closed || partition < (this.route(topic)?.leaders.length ?? 1)) return
+    const entry = this.#entry(topic)
+    entry.expected = Math.max(entry.expected ?? 0, partition)
+  }
+
+  /** Reads the route again if it is older than `routeAgeMs`. Call it whenever the route is used. It creates no topic. */
+  keepFresh(topic: string): void {
+    const { host, limits } = this.#environment
+    const entry = this.#entries.get(topic)
+    if (entry?.route === undefined || entry.loading || entry.timer !== undefined) return
+    if (host.monotonicMs() - entry.askedMs >= limits.routeAgeMs) this.#read(entry, 'read')
+  }
+
   /** Merges what a node said about a partition's leader. */
   hint(topicId: number, partition: number, hint: Partial<LeaderHint> & { term: number }): void {
     const entry = this.#byId.get(topicId)
     const known = entry?.route?.leaders[partition]
     if (hint.node !== undefined && hint.address !== undefined) {
       this.#connections.learn([{ id: hint.node, address: hint.address }])
+    }
+    // The first leader of an added partition is how clients are told that the topic has grown.
+    if (entry !== undefined && known === undefined) {
+      this.expect(entry.topic, partition)
+      this.refresh(entry.topic, 'read')
     }
     if (entry === undefined || known === undefined || hint.term < known.term) return
     if (hint.term === known.term) {
@@ -169,21 +209,27 @@ export class RouteTable {
         avoid: undefined,
         unknownReplies: 0,
         createdUntilMs: 0,
+        askedMs: 0,
+        expected: undefined,
       }
       this.#entries.set(topic, entry)
     }
     return entry
   }
 
-  #read(entry: Entry): void {
+  #read(entry: Entry, purpose: RoutePurpose = entry.purpose): void {
     const { host, limits } = this.#environment
     const address = this.#connections.any(entry.avoid) ?? this.#connections.any()
     // No link is open. Callers that need the route ask again when one opens.
     if (this.#closed || address === undefined) return
     entry.loading = true
     const sentMs = host.monotonicMs()
-    const { purpose } = entry
-    const request: RouteRequest = { create: purpose === 'produce' }
+    entry.askedMs = sentMs
+    const { expected: partition } = entry
+    const request: RouteRequest = {
+      create: purpose === 'produce',
+      ...(partition !== undefined && { partition }),
+    }
     const subject = apiSubject('route', entry.topic)
     this.#connections.request(
       address,
@@ -200,7 +246,7 @@ export class RouteTable {
         const error = reply === undefined ? undefined : errorOfReply(reply)
         const body =
           reply === undefined || error !== undefined ? undefined : parseJson(reply.payload)
-        if (error === undefined || error.retriable) this.#replied(entry, body)
+        if (error === undefined || error.retriable) this.#replied(entry, body, partition)
         else if (error.code !== 'QUORATE_UNKNOWN_TOPIC') this.#failed(entry, error)
         // A producer has asked for the route in the meantime. Do not fail, because a request on its behalf
         // may create the topic automatically.
@@ -210,7 +256,7 @@ export class RouteTable {
     )
   }
 
-  #replied(entry: Entry, body: unknown): void {
+  #replied(entry: Entry, body: unknown, asked: number | undefined): void {
     if (!isRoute(body) || body.topicId < (entry.route?.topicId ?? 0)) {
       this.#connections.reachFurther()
       this.#listener.routeMissed(entry.topic)
@@ -218,18 +264,28 @@ export class RouteTable {
     }
     entry.unknownReplies = 0
     if (body.topicId !== entry.route?.topicId) this.#adopt(entry, body)
+    enlarge(entry.route!, body)
     this.#connections.learn(body.nodes)
     const { topicId } = entry.route!
     const replicaNodes = new Set(body.partitions.flatMap(({ replicas }) => replicas))
-    entry.route!.replicas = body.nodes.flatMap(({ id, address }) =>
-      replicaNodes.has(id) ? address : [],
-    )
+    const { length } = entry.route!.leaders
+    // A node whose metadata lags does not list the replicas of added partitions.
+    if (body.partitions.length === length)
+      entry.route!.replicas = body.nodes.flatMap(({ id, address }) =>
+        replicaNodes.has(id) ? address : [],
+      )
     for (const { partition, leader, term } of body.partitions) {
       const address = leader === undefined ? undefined : this.#connections.addressOf(leader)
       this.hint(topicId, partition, { term, ...(address === undefined ? {} : { address }) })
     }
     if (entry.route!.leaders.some(({ address }) => address === undefined))
       this.#connections.reachFurther()
+    if (entry.expected !== asked && (entry.expected ?? 0) >= length) {
+      // The partition was expected only after this request had been sent.
+      this.refresh(entry.topic, 'read')
+      return
+    }
+    entry.expected = undefined
     this.#listener.routeRead(entry.route!)
   }
 
@@ -238,7 +294,8 @@ export class RouteTable {
     entry.route = {
       topic: entry.topic,
       topicId: body.topicId,
-      leaders: body.partitions.map(() => ({ address: undefined, term: 0 })),
+      leaders: [],
+      partitionCounts: [],
       replicas: [],
     }
     this.#byId.set(body.topicId, entry)
@@ -272,4 +329,15 @@ export class RouteTable {
     if (entry.timer !== undefined) this.#environment.host.clearTimer(entry.timer)
     entry.timer = undefined
   }
+}
+
+/** Adds the partitions that a node has reported and the route lacks. */
+function enlarge(
+  route: TopicRoute,
+  { partitions, partitionCounts = [partitions.length] }: Route,
+): void {
+  if (partitions.length <= route.leaders.length) return
+  while (route.leaders.length < partitions.length)
+    route.leaders.push({ address: undefined, term: 0 })
+  route.partitionCounts = partitionCounts
 }

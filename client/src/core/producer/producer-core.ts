@@ -2,12 +2,7 @@
 // their partitions, queues them in lanes (one per partition) and enforces the delivery deadline. Once per
 // event loop iteration, it passes the lanes that may have something to send to delivery.ts.
 import type { Random } from '@quorate/actors'
-import {
-  type Compression,
-  type PartitionName,
-  partitionForKey,
-  QuorateError,
-} from '@quorate/protocol'
+import { type Compression, type PartitionName, QuorateError } from '@quorate/protocol'
 import { partitionForIdempotency, sizeOf, sizeRefusal } from '@quorate/protocol/private'
 import { durationText } from '../../common/duration.ts'
 import type { ClientLimits } from '../../common/limits.ts'
@@ -17,7 +12,7 @@ import { Queue } from '../base/queue.ts'
 import { ClockGate } from '../cluster/cluster-clock.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
 import { withNeededRight } from '../cluster/reply.ts'
-import type { TopicRoute } from '../cluster/routing.ts'
+import { keyPartition, type TopicRoute } from '../cluster/routing.ts'
 import type { TransactionParts } from '../transact/transaction.ts'
 import type { Batch, Entry, Gathering, PendingRecord } from './batch.ts'
 import { BufferSpace, WaitingSends } from './buffer-space.ts'
@@ -215,7 +210,10 @@ export class ProducerCore {
     const topic = this.#topics.get(route.topic)
     if (topic === undefined) return
     if (topic.lanes?.[0]?.topicId !== route.topicId) this.#replace(topic, route)
-    else this.#placeParked(topic)
+    else {
+      this.#addLanes(topic, route, topic.lanes)
+      this.#placeParked(topic)
+    }
     for (const lane of topic.lanes!) if (!lane.idle) this.#wake(lane)
   }
 
@@ -258,8 +256,9 @@ export class ProducerCore {
     const { maxBatchBytes: most } = this.#settings
     const lane = topic.lanes && topic.laneFor(entry, most)
     if (topic.lanes === undefined || (lane === undefined && !isNew)) {
-      // The route is unknown or may be stale: a recreated topic can have more partitions.
+      // The route is unknown or may be stale: the topic may have grown, or have been created again.
       topic.parked.push(entry)
+      this.#parts.routing.expect(topic.name, record.partition ?? 0)
       this.#parts.routing.refresh(topic.name, 'produce')
       return
     }
@@ -295,19 +294,30 @@ export class ProducerCore {
   }
 
   #adopt(topic: ProducerTopic, route: TopicRoute): void {
-    const { random, limits } = this.#parts.environment
     const old = topic.lanes ?? []
-    topic.setLanes(
-      route.leaders.map((_leader, partition) => {
-        const backoff = new RetryBackoff(random, 'client/retry', limits.retryMs)
-        return new Lane(topic.name, route.topicId, partition, backoff)
-      }),
-    )
+    this.#addLanes(topic, route, [])
     const error = new QuorateError('QUORATE_UNKNOWN_TOPIC', `${topic.name} was deleted`)
     const moved = old.flatMap((lane) => this.#endLane(lane, error, false))
     const nowMs = this.#parts.environment.host.monotonicMs()
     for (const entry of moved) this.#place(entry, nowMs, true)
     this.#placeParked(topic)
+  }
+
+  /** Gives each partition after those of `kept` a lane. Queued records stay in their lanes, so none is stored twice. */
+  #addLanes(topic: ProducerTopic, route: TopicRoute, kept: readonly Lane[]): void {
+    if (route.leaders.length <= kept.length) return
+    const { random, limits } = this.#parts.environment
+    const lanes = route.leaders.map(
+      (_leader, partition) =>
+        kept[partition] ??
+        new Lane(
+          topic.name,
+          route.topicId,
+          partition,
+          new RetryBackoff(random, 'client/retry', limits.retryMs),
+        ),
+    )
+    topic.setLanes(lanes, route.partitionCounts)
   }
 
   #placeParked(topic: ProducerTopic): void {
@@ -351,6 +361,7 @@ export class ProducerCore {
       const woken = this.#woken
       this.#woken = new Set()
       for (const { topic: name, retired } of woken) {
+        this.#parts.routing.keepFresh(name)
         const topic = retired ? this.#topics.get(name) : undefined
         if (topic?.successor !== undefined) this.#replace(topic, topic.successor)
       }
@@ -451,6 +462,8 @@ class ProducerTopic {
   readonly parked: Queue<Entry> = new Queue()
   /** The route of a recreated topic with this name, kept while requests to the old topic are in flight. */
   successor: TopicRoute | undefined
+  /** The `partitionCounts` of the route from which the lanes were made. */
+  partitionCounts: readonly number[] = []
   readonly #random: Random
   #lanes: readonly Lane[] | undefined
   /** The sticky partition, which receives all records without a key until its next batch is formed. */
@@ -466,7 +479,8 @@ class ProducerTopic {
     return this.#lanes
   }
 
-  setLanes(lanes: readonly Lane[]): void {
+  setLanes(lanes: readonly Lane[], partitionCounts: readonly number[]): void {
+    this.partitionCounts = partitionCounts
     this.#lanes = lanes
     this.#sticky = this.#random.integer('client/sticky', lanes.length)
   }
@@ -476,7 +490,7 @@ class ProducerTopic {
     const lanes = this.#lanes!
     const { partition, key, terms } = entry.record
     if (partition !== undefined) return lanes[partition]
-    if (key !== null) return lanes[partitionForKey(key, lanes.length)]
+    if (key !== null) return lanes[keyPartition(this, key, terms?.timer !== undefined)]
     const hashes = terms?.idempotency
     if (hashes !== undefined) return lanes[partitionForIdempotency(hashes, lanes.length)]
     const lane = lanes[this.#sticky]!

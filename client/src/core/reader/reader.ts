@@ -33,7 +33,8 @@ import type { WatchedRequest } from '../cluster/silence-watch.ts'
 
 export interface ReaderSettings extends StartSettings {
   /**
-   * The partitions to read. By default, the reader reads the partition of `key`, or all if there is no key.
+   * The partitions to read. By default, the reader reads every partition that `key` has belonged to, or all if
+   * there is no key. That includes partitions that are added while it reads, unless `untilEnd` is set.
    */
   readonly partitions: readonly number[] | undefined
   readonly key?: Uint8Array | undefined
@@ -66,10 +67,11 @@ export interface BatchSource {
 
 function partitionsToRead(
   { partitions, key }: ReaderSettings,
-  { leaders }: TopicRoute,
+  partitionCounts: readonly number[],
 ): readonly number[] {
   if (partitions !== undefined) return [...new Set(partitions)]
-  return key === undefined ? [...leaders.keys()] : [partitionForKey(key, leaders.length)]
+  if (key === undefined) return [...Array(partitionCounts.at(-1)).keys()]
+  return [...new Set(partitionCounts.map((count) => partitionForKey(key, count)))]
 }
 
 /** The shortened long-poll time that a fetch uses when a simulation triggers the probe `client.fetch-wait-short`. */
@@ -104,7 +106,7 @@ export class ReaderCore {
     this.#fetched = new FetchedBuffer(settings)
     const { host, limits } = parts.environment
     this.#startByMs = host.monotonicMs() + limits.streamStartMs
-    this.#starts = new StartFinder(parts.calls, settings)
+    this.#starts = new StartFinder(parts.calls, settings, (counts) => this.#addAtStart(counts))
     this.#startTimer = host.setTimer(() => {
       if (settings.from.kind === 'beginning') return
       const detail = `no route to ${settings.topic} after ${limits.streamStartMs} ms`
@@ -114,7 +116,8 @@ export class ReaderCore {
     // constructor has returned.
     host.nextTurn(() => {
       const route = parts.routing.route(settings.topic)
-      // The cached route may be stale: a recreated topic can have more partitions.
+      // The cached route may be stale: the topic may have grown, or have been created again.
+      for (const number of settings.partitions ?? []) parts.routing.expect(settings.topic, number)
       if (route === undefined || this.#missing(route) !== undefined) this.wakeTopic(settings.topic)
       else this.routeRead(route)
     })
@@ -187,6 +190,7 @@ export class ReaderCore {
     if (readers === undefined) this.#begin(route)
     else if (route.topicId === this.#topicId) {
       for (const reader of readers) if (reader.unknown) this.#resolve(reader)
+      if (!this.#settings.untilEnd) this.#addWhileReading(route.partitionCounts)
       this.#advanceAll()
     } else if (readers.some((reader) => reader.confirmed)) {
       const detail = `${route.topic} was deleted; a new topic has its name`
@@ -209,7 +213,7 @@ export class ReaderCore {
   }
 
   #begin(route: TopicRoute): void {
-    const { host, random, limits } = this.#parts.environment
+    const { host } = this.#parts.environment
     if (this.#startTimer !== undefined) host.clearTimer(this.#startTimer)
     this.#startTimer = undefined
     this.#topicId = route.topicId
@@ -219,13 +223,61 @@ export class ReaderCore {
       this.failed(new QuorateError('QUORATE_INVALID_ARGUMENT', detail))
       return
     }
-    this.#partitions = partitionsToRead(this.#settings, route).map((number) => {
-      const backoff = new RetryBackoff(random, 'client/fetch', limits.retryMs)
-      return new PartitionReader(route, number, backoff)
-    })
-    for (const reader of this.#partitions) this.#byNumber.set(reader.partition, reader)
-    this.#unresolved = this.#partitions.length
-    for (const reader of this.#partitions) this.#resolve(reader)
+    this.#partitions = []
+    this.#unresolved = 0
+    this.#addAtStart(route.partitionCounts)
+  }
+
+  /** Adds the partitions that existed when the reader began. They start where the settings say. */
+  #addAtStart(partitionCounts: readonly number[]): void {
+    const added = this.#add(partitionCounts)
+    const { key, partitions, untilEnd } = this.#settings
+    const [first, second] = this.#partitions ?? []
+    for (const reader of added) {
+      // A reader that ends never sees a later route, so it must make sure that its route lacks no partition.
+      reader.asksForCounts = untilEnd && partitions === undefined && reader === first
+      reader.precedesOthers =
+        key !== undefined && partitions === undefined && (untilEnd || second !== undefined)
+    }
+    this.#unresolved += added.length
+    for (const reader of added) this.#resolve(reader)
+  }
+
+  /** Adds the partitions that the topic has gained since the reader began. They start at offset 0. */
+  #addWhileReading(partitionCounts: readonly number[]): void {
+    for (const reader of this.#add(partitionCounts)) {
+      reader.position = 0
+      reader.endOffset = Number.POSITIVE_INFINITY
+    }
+  }
+
+  /** Creates and returns the partition readers that are still missing. */
+  #add(partitionCounts: readonly number[]): PartitionReader[] {
+    const { random, limits } = this.#parts.environment
+    const topic = { topic: this.#settings.topic, topicId: this.#topicId }
+    const added = partitionsToRead(this.#settings, partitionCounts)
+      .filter((number) => !this.#byNumber.has(number))
+      .map(
+        (number) =>
+          new PartitionReader(
+            topic,
+            number,
+            new RetryBackoff(random, 'client/fetch', limits.retryMs),
+          ),
+      )
+    for (const reader of added) {
+      this.#byNumber.set(reader.partition, reader)
+      this.#parts.routing.expect(topic.topic, reader.partition)
+    }
+    this.#partitions = [...(this.#partitions ?? []), ...added]
+    return added
+  }
+
+  /** Whether a partition that the key belonged to earlier still has records from before the start, which come first. */
+  #waitsForEarlier(reader: PartitionReader): boolean {
+    if (this.#settings.key === undefined) return false
+    const readers = this.#partitions ?? []
+    return readers.slice(0, readers.indexOf(reader)).some((each) => each.holdsOthersBack)
   }
 
   /** Returns a requested partition that the route does not have, if there is one. */
@@ -251,9 +303,15 @@ export class ReaderCore {
       }
       this.#unresolved -= 1
       if (this.#unresolved === 0) this.#listener.started()
-      this.#advance(reader)
+      this.#advanceFrom(reader)
       if (reader.done) this.#listener.ready()
     })
+  }
+
+  /** Advances a reader whose position has changed, and those that may have waited for it. */
+  #advanceFrom(reader: PartitionReader): void {
+    if (reader.precedesOthers) this.#advanceAll()
+    else this.#advance(reader)
   }
 
   #advanceAll(): void {
@@ -267,6 +325,7 @@ export class ReaderCore {
     if (this.#closed || reader.attempt !== undefined || reader.done) return
     if (reader.position === undefined || reader.endOffset === undefined) return
     if (!this.#fetched.hasRoomFor(reader, this.#partitions!.length)) return
+    if (this.#waitsForEarlier(reader)) return
     const { environment, routing, connections } = this.#parts
     const { topic } = this.#settings
     const address = routing.leader(reader.topicId, reader.partition)?.address
@@ -291,6 +350,7 @@ export class ReaderCore {
       return
     }
     this.#fetch(reader, address, nowMs)
+    routing.keepFresh(topic)
   }
 
   /**
@@ -378,7 +438,7 @@ export class ReaderCore {
     // An empty reply normally arrives when the long poll ends. If it came immediately, pause to avoid a busy
     // loop.
     else if (this.#parts.environment.host.monotonicMs() - attempt.sentMs < 10) this.#pause(reader)
-    this.#advance(reader)
+    this.#advanceFrom(reader)
     if (reader.position !== before) this.#listener.ready()
   }
 
@@ -415,7 +475,7 @@ export class ReaderCore {
     const isFirst = !reader.begun && this.#starts.startsAtEarliest(reader)
     if (offset < startOffset && (isFirst || this.#settings.skipsOvertaken === true)) {
       reader.position = startOffset
-      this.#advance(reader)
+      this.#advanceFrom(reader)
       if (reader.done) this.#listener.ready()
       return
     }
@@ -470,6 +530,12 @@ export class PartitionReader {
   position: number | undefined
   /** The offset at which to stop. It is undefined until it is found, and infinite without `untilEnd`. */
   endOffset: number | undefined
+  /** Whether the request for the end offset also asks if the topic has more partitions than the route. */
+  asksForCounts = false
+  /** Whether the records that this partition had at the start are returned before those of the key's later partitions. */
+  precedesOthers = false
+  /** The end offset at the start. It is looked up only for `untilEnd` and `precedesOthers`. */
+  firstEndOffset: number | undefined
   /** The current fetch. Replies to older fetches are dropped, so that no record is repeated. */
   attempt: WatchedRequest | undefined
   /** The size of the batches that have been fetched but not yet taken by the caller. */
@@ -507,6 +573,13 @@ export class PartitionReader {
     this.topicId = topicId
     this.partition = partition
     this.backoff = backoff
+  }
+
+  get holdsOthersBack(): boolean {
+    return (
+      this.precedesOthers &&
+      (this.position ?? 0) < (this.firstEndOffset ?? Number.POSITIVE_INFINITY)
+    )
   }
 
   get done(): boolean {
@@ -603,8 +676,15 @@ class StartFinder {
   readonly #calls: Calls
   readonly #settings: StartSettings
   readonly #cancels = new Set<() => void>()
+  readonly #grown: (partitionCounts: readonly number[]) => void
 
-  constructor(calls: Calls, settings: StartSettings) {
+  /** `grown` is called if a reader has `asksForCounts` and the topic has grown, before that reader's `done`. */
+  constructor(
+    calls: Calls,
+    settings: StartSettings,
+    grown: (partitionCounts: readonly number[]) => void,
+  ) {
+    this.#grown = grown
     this.#calls = calls
     this.#settings = settings
   }
@@ -615,8 +695,10 @@ class StartFinder {
     reader.trusted = given === undefined
     reader.position = given
     reader.endOffset = this.#settings.untilEnd ? undefined : Number.POSITIVE_INFINITY
+    reader.firstEndOffset = undefined
     let failed = false
     const check = () => {
+      if (reader.precedesOthers && reader.firstEndOffset === undefined) return
       if (reader.position !== undefined && reader.endOffset !== undefined) done()
     }
     const ask = (at: OffsetsRequest['at'], found: (offset: number, gaps: OffsetGaps) => void) => {
@@ -637,8 +719,10 @@ class StartFinder {
         reader.position = offset
       })
     }
-    if (reader.endOffset === undefined) {
+    if (reader.endOffset === undefined || reader.precedesOthers) {
       ask('latest', (endOffset, gaps) => {
+        reader.firstEndOffset = endOffset
+        if (!this.#settings.untilEnd) return
         // `latest` is the start of a gap that ends the log. For an offset inside that gap, the fetch gives the error.
         if (given !== undefined && gaps.around(given) !== undefined)
           reader.endOffset = Math.max(endOffset, given + 1)
@@ -682,15 +766,17 @@ class StartFinder {
   }
 
   #ask(
-    { partition, topicId }: PartitionReader,
+    { partition, topicId, asksForCounts }: PartitionReader,
     at: OffsetsRequest['at'],
     deadlineMs: number,
     done: (error: QuorateError | undefined, offset: number, gaps?: OffsetsReply['gaps']) => void,
   ): void {
     const { topic } = this.#settings
-    const request = { verb: 'offsets', topic, body: { partition, at, topicId } } as const
+    const counts = asksForCounts && at === 'latest' && { withCounts: true }
+    const request = { verb: 'offsets', topic, body: { partition, at, topicId, ...counts } } as const
     const cancel = callApi(this.#calls, request, deadlineMs, (error, reply) => {
       this.#cancels.delete(cancel)
+      if (reply?.partitionCounts !== undefined) this.#grown(reply.partitionCounts)
       const offset = reply?.offset
       if (error !== undefined || Number.isSafeInteger(offset))
         done(error, Number(offset), reply?.gaps)

@@ -117,8 +117,10 @@ export class Placement {
     const missing: string[] = []
     for (const { topic, partition = 0 } of waiter.records) {
       const count = this.#parts.routing.route(topic)?.leaders.length ?? 0
-      // The cached route may be stale: a recreated topic can have more partitions.
+      // The cached route may be stale: the topic may have grown, or have been created again.
       const isKnown = partition < count || (count > 0 && waiter.fresh.includes(topic))
+      if (isKnown) this.#parts.routing.keepFresh(topic)
+      else this.#parts.routing.expect(topic, partition)
       if (!isKnown && !missing.includes(topic)) missing.push(topic)
     }
     waiter.missing = missing

@@ -201,6 +201,7 @@ export class TransactSender {
     const lanes = this.#lanes.get(target.topicId) ?? new Map<number, TransactLane>()
     const known = lanes.get(place)
     if (known !== undefined) return known
+    this.#parts.routing.expect(target.topic, target.partition)
     const requestsMax = waits ? transactLimits.waitingRequests : transactLimits.requests
     const lane = new TransactLane(this.#parts, target, requestsMax, {
       wake: (woken) => this.#wake(woken),

@@ -16,7 +16,7 @@ import {
 import { invalid, noProducer, tagBatch } from '@quorate/protocol/private'
 import { encodeToFit, type OutgoingRecord } from '../base/outgoing-record.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
-import type { TopicRoute } from '../cluster/routing.ts'
+import { keyPartition, type TopicRoute } from '../cluster/routing.ts'
 import type { TargetPartition } from './sender.ts'
 
 export interface TransactionRecord extends OutgoingRecord {
@@ -63,7 +63,7 @@ export function sharesOf(
       record.partition ??
       (key === null
         ? (ofTopic.keys().next().value ?? anyPartition(route, record, parts))
-        : partitionForKey(key, route.leaders.length))
+        : keyPartition(route, key, record.terms?.timer !== undefined))
     let share = ofTopic.get(partition)
     if (share === undefined) {
       if (partition >= route.leaders.length) throw invalid(`${topic} has no partition ${partition}`)
@@ -109,17 +109,17 @@ export function keyHashesOf({ topic, partition, records }: PartitionShare): numb
 
 /**
  * Returns a random partition, preferring one that has a leader. A record with a name gets the same one each time, so
- * that a repeated transaction forms the same batches.
+ * that a repeated transaction forms the same batches, even if the topic has grown meanwhile.
  */
 function anyPartition(
-  { leaders }: TopicRoute,
+  { leaders, partitionCounts }: TopicRoute,
   { name }: TransactionRecord,
   { environment }: CoreParts,
 ): number {
   const start =
     name === undefined
       ? environment.random.integer('client/sticky', leaders.length)
-      : partitionForKey(Buffer.from(name), leaders.length)
+      : partitionForKey(Buffer.from(name), partitionCounts[0]!)
   for (let step = 0; step < leaders.length; step += 1) {
     const partition = (start + step) % leaders.length
     if (leaders[partition]!.address !== undefined) return partition

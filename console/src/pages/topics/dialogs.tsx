@@ -1,4 +1,4 @@
-// The dialogs that create, alter and delete a topic.
+// The dialogs that create, alter, grow and delete a topic.
 import type { TopicSummary } from '@quorate/protocol'
 import { type TopicOption, topicOptionList, topicOptionText } from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
@@ -128,7 +128,7 @@ export function CreateTopic(): VNode {
         <TextField
           label="Partitions"
           placeholder="The node’s default"
-          hint="This cannot be changed later."
+          hint="You can add more later, but not remove any."
           value={partitions}
           onInput={setPartitions}
           problem={countProblem(partitions)}
@@ -180,6 +180,57 @@ export function AlterTopic({ topic }: { topic: TopicSummary }): VNode {
           {isFinal && 'Data beyond the new limit is deleted.'}
         </Notice>
       )}
+    </ActionDialog>
+  )
+}
+
+export function AddPartitions({ topic }: { topic: TopicSummary }): VNode {
+  const [typed, setTyped] = useState('')
+  const [inUse, setInUse] = useState('refuse')
+  const partitions = Number(typed)
+  const force = inUse === 'force'
+  const isReady = /^\d+$/.test(typed) && partitions > topic.partitions
+  const option = topicOptionList.find(({ name }) => name === 'idempotencyWindowMs')!
+  const window = topicOptionText(option, currentValue(option, topic))
+  const run = async (): Promise<string> => {
+    await call('alterTopic', { topic: topic.topic, partitions, force })
+    return `${topic.topic} now has ${counted(partitions, 'partition')}.`
+  }
+  return (
+    <ActionDialog
+      title={`Add partitions to ${topic.topic}`}
+      confirm="Add partitions"
+      command={command('topic alter', [topic.topic], {
+        '--partitions': typed || 'COUNT',
+        '--force': force,
+      })}
+      isReady={isReady}
+      isFinal
+      run={run}
+    >
+      <TextField
+        label="New number of partitions"
+        hint={`The topic has ${counted(topic.partitions, 'partition')}.`}
+        value={typed}
+        onInput={setTyped}
+        problem={
+          typed === '' || isReady ? undefined : `Enter a whole number above ${topic.partitions}.`
+        }
+      />
+      <SelectField
+        label="If idempotency keys or older clients are affected"
+        hint={`Idempotency keys are remembered for ${window}, and a send from that time can be stored again if it is repeated. Clients of an earlier release can no longer use the topic.`}
+        choices={[
+          ['refuse', 'Do not add partitions'],
+          ['force', 'Add them anyway'],
+        ]}
+        value={inUse}
+        onInput={setInUse}
+      />
+      <Notice tone="neutral">
+        Keys move to other partitions, so a key’s new records can overtake its old ones. To keep the
+        order, first stop the producers and wait until the lag of every group is 0.
+      </Notice>
     </ActionDialog>
   )
 }

@@ -19,7 +19,7 @@ import { GroupTable } from '../groups/list.tsx'
 import { RecordBrowser } from '../records/browser.tsx'
 import { SendRecord } from '../records/send.tsx'
 import { DelayedRecords } from './delayed.tsx'
-import { AlterTopic, DeleteTopic } from './dialogs.tsx'
+import { AddPartitions, AlterTopic, DeleteTopic } from './dialogs.tsx'
 
 const tabs = { '': 'Overview', records: 'Records', partitions: 'Partitions', delayed: 'Delayed' }
 
@@ -49,6 +49,7 @@ export function TopicPage({ topic, tab }: { topic: string; tab: string }): VNode
         Send a record
       </ActionButton>
       <ActionButton opens={<AlterTopic topic={loaded.data} />}>Change</ActionButton>
+      <ActionButton opens={<AddPartitions topic={loaded.data} />}>Add partitions</ActionButton>
       <ActionButton opens={<DeleteTopic topic={topic} />}>Delete</ActionButton>
     </>
   )

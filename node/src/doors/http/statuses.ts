@@ -7,6 +7,7 @@ import { type ErrorBody, type ErrorCode, errorBody, QuorateError } from '@quorat
 export const statusOfCode: Readonly<Record<ErrorCode, number>> = {
   QUORATE_UNKNOWN_TOPIC: 404,
   QUORATE_TOPIC_EXISTS: 409,
+  QUORATE_TOPIC_IN_USE: 409,
   QUORATE_INVALID_TOPIC: 400,
   QUORATE_NOT_ENOUGH_NODES: 409,
   QUORATE_NOT_LEADER: 503,

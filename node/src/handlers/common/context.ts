@@ -35,6 +35,7 @@ import type { GivenUpNode } from '../../storage/folder/given-up-file.ts'
 import type { Members, PublicPlan } from '../../storage/folder/plan.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { LongPolls } from './long-polls.ts'
+import type { OlderClients } from './older-clients.ts'
 import type { TopicIds } from './topic-ids.ts'
 
 export interface NodeContext {
@@ -56,6 +57,7 @@ export interface NodeContext {
   readonly secrets: SecretRotation
   readonly groups: LocalGroups
   readonly longPolls: LongPolls
+  readonly olderClients: OlderClients
   readonly held: NodeHolds
   readonly checks: NodeChecks
   readonly kafka: Readonly<LocalCoordinator>

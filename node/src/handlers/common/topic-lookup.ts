@@ -1,6 +1,7 @@
 // Finds a topic by its name. An unknown name is looked up again after a linearizable read, so that a topic that was
 // just created through another node is found. The same happens if the caller's topic id is newer than this node's
-// metadata, because the topic may have been deleted and created again.
+// metadata, because the topic may have been deleted and created again, and if the caller names a partition that may
+// have just been added.
 
 import { isLetterTopic, QuorateError, type Verb } from '@quorate/protocol'
 import type { TopicOptionValues } from '@quorate/protocol/private'
@@ -9,6 +10,7 @@ import type { Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { defaultReplicas } from '../../metadata/execute-nodes.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
+import { partitionCountsOf } from '../../metadata/state.ts'
 import type { Needs } from './context.ts'
 import { adminDeadline, auditProposal, propose, synchronize, trySynchronize } from './metadata.ts'
 import { seesTopic } from './visibility.ts'
@@ -23,6 +25,8 @@ interface ResolveOptions {
   readonly forProduce?: boolean
   /** The topic id that the caller has, if any. An id newer than this node's metadata triggers a linearizable read. */
   readonly topicId?: number | undefined
+  /** The highest partition that the caller names, if any. One that this node does not know triggers a linearizable read. */
+  readonly partition?: number | undefined
   /** Creates the error to throw if the topic does not exist. The default is `unknownTopic`. */
   readonly unknown?: (name: string) => QuorateError
 }
@@ -35,7 +39,8 @@ export function* resolveTopic(
 ): Task<TopicMetadata> {
   const machine = context.metadata()
   const known = machine.topicByName(name)
-  if (known !== undefined && (options.topicId ?? 0) <= machine.applied.index) return known
+  const hasPartition = (options.partition ?? 0) < (known?.partitions.length ?? 0)
+  if (known && hasPartition && (options.topicId ?? 0) <= machine.applied.index) return known
   const { atMs } = yield* adminDeadline()
   yield* synchronize(context)
   const topic = context.metadata().topicByName(name)
@@ -71,6 +76,11 @@ export function unknownTopic(name: string): QuorateError {
     ? 'it is created when its group gets its first dead letter'
     : `create it with: quorate topic create ${name}`
   return new QuorateError('QUORATE_UNKNOWN_TOPIC', `${name}; ${advice}`)
+}
+
+/** Returns the optional field `partitionCounts` of a reply, which only a topic that has grown gets. */
+export function countsField(topic: TopicMetadata): { readonly partitionCounts?: number[] } {
+  return topic.growths === undefined ? {} : { partitionCounts: partitionCountsOf(topic) }
 }
 
 export function checkPartition({ name, partitions }: TopicMetadata, partition: number): void {

@@ -4,14 +4,12 @@
 // A topic is reported as unknown only after a linearizable read has confirmed that.
 
 import { isLetterTopic, QuorateError, validTopicName } from '@quorate/protocol'
-import {
-  type KafkaBroker,
-  type KafkaPartitionRoute,
-  type KafkaTopicReference,
-  type KafkaTopicRoute,
-  s,
+import type {
+  KafkaBroker,
+  KafkaPartitionRoute,
+  KafkaTopicReference,
+  KafkaTopicRoute,
 } from '@quorate/protocol/private'
-import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { all, deadlineIn, type Task, within } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
@@ -21,8 +19,8 @@ import { mapInSteps } from '../../text/steps.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { adminDeadline, isMajorityUp, trySynchronize } from '../common/metadata.ts'
-import { callAll, servedBy } from '../common/peer-calls.ts'
 import { createOnProduce, mayCreate } from '../common/topic-lookup.ts'
+import { awaitUsable } from '../topics/await-usable.ts'
 import { membersOf } from '../topics/describe.ts'
 import { kafkaDefaults } from './topic-configs.ts'
 import {
@@ -41,7 +39,6 @@ type Request = ApiRequest<'kafka-metadata'>
 const briefReadMs = 250
 /** The maximum number of topics that one request creates. The client asks again for the others. */
 const createdAtOnce = 16
-const leaderPollMs = 10
 /**
  * How long a broker that has failed is still listed, which is about as long as Kafka takes to notice a failure.
  * The library @platformatic/kafka looks for a new coordinator only after it has failed to connect to the old one, and it
@@ -189,29 +186,4 @@ function partitionRoute(
   }
 }
 
-/**
- * Waits briefly until every node that is up knows a new topic and its leaders. Many clients use a topic at once, at any
- * broker, and either fail or back off for long if it has no leader.
- */
-export function* awaitUsable(context: Needs<'peers'>, topicId: number): Task {
-  yield* callAll(context, awaitLeadersMethod, { topicId })
-}
-
-const awaitLeadersMethod: PeerMethod<{ readonly topicId: number }, boolean, Context> = {
-  name: 'await-leaders',
-  request: s.inline({ topicId: s.count }),
-  reply: s.flag,
-  serve: servedBy(function* (context, { topicId }) {
-    const deadline = yield* deadlineIn(limits.peerQuestionTimeoutMs)
-    yield* trySynchronize(context, deadline.atMs)
-    const lacksLeader = ({ partition }: TopicPartition): boolean =>
-      context.cluster.leaders.get({ topicId, partition })?.node === undefined
-    while (context.metadata().topicById(topicId)?.partitions.some(lacksLeader))
-      if (!(yield* deadline.backOff(leaderPollMs))) return false
-    return true
-  }),
-}
-
-export const kafkaMetadataModule = handlerModule({ 'kafka-metadata': handleMetadata }, [
-  awaitLeadersMethod,
-])
+export const kafkaMetadataModule = handlerModule({ 'kafka-metadata': handleMetadata })

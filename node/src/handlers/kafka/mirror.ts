@@ -9,6 +9,7 @@ import { QuorateError } from '@quorate/protocol'
 import { groupBy, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import { all, runTask, type Task, waitFor } from '../../api/task.ts'
+import { isAddedAfter } from '../../metadata/state.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { MirroredOffset } from '../../partition/delivery/mirrored-cursor.ts'
 import type { CoordinatorService } from '../../partition/kafka/coordinator-service.ts'
@@ -55,6 +56,8 @@ export const mirrorMethod: PeerMethod<
       all(
         groups
           .ledOf(groupId)
+          // The coordinator may not know an added partition yet.
+          .filter(({ partition }) => partition < offsets.length)
           .map((led) => follow(led, { index, hasMembers, offset: offsets[led.partition] ?? -1 })),
       )
     return (yield* all(rows.map(ofRow))).map((partitions) => partitions.flat())
@@ -160,9 +163,13 @@ function rowsOf(context: Context, { name, hasMembers, byTopic }: GroupOffsets): 
     .metadata()
     .state.groups.ofName(name)
     .map((record) => {
-      const offsets = groupAtTopic(context, record).topic.partitions.map(() => -1)
+      const { topic } = groupAtTopic(context, record)
+      const offsets = topic.partitions.map((_, at): number =>
+        isAddedAfter(topic, at, record) ? 0 : -1,
+      )
+      // A salvaged backup can have offsets for a partition that its metadata lacks.
       for (const { partition, offset } of byTopic.get(record.topicId) ?? [])
-        offsets[partition] = offset
+        if (partition < offsets.length) offsets[partition] = offset
       return { groupId: record.id, hasMembers, offsets }
     })
 }

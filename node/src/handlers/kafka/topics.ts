@@ -1,4 +1,4 @@
-// Creates, describes, alters and deletes topics, and deletes records, for Kafka clients. A client may send its next
+// Creates, describes, alters, grows and deletes topics, and deletes records, for Kafka clients. A client may send its next
 // request to any broker, so a creation or deletion waits, up to a timeout, until every running node has applied it.
 
 import { isLetterTopic, QuorateError } from '@quorate/protocol'
@@ -8,18 +8,25 @@ import { type AnyRequest, type ApiRequest, invalidRequest } from '../../api/requ
 import { type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { defaultReplicas } from '../../metadata/execute-nodes.ts'
-import { nodeShortage, replicasProblem, topicShapeProblem } from '../../metadata/execute-topics.ts'
+import {
+  growthRefusal,
+  nodeShortage,
+  replicasProblem,
+  topicShapeProblem,
+} from '../../metadata/execute-topics.ts'
 import { type TopicMetadata, wantedReplicas } from '../../metadata/state.ts'
 import { alteredConfig, topicConfig } from '../../metadata/topic-config.ts'
 import { required } from '../../observe/invariants.ts'
 import type { OffsetsAnswer } from '../../partition/leader/log-reads.ts'
+import { counted } from '../../text/units.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { applyChange, catchUpMethod, synchronize } from '../common/metadata.ts'
 import { callAll } from '../common/peer-calls.ts'
 import { checkDeadLetterVerb, missingTopic } from '../common/topic-lookup.ts'
+import { awaitUsable } from '../topics/await-usable.ts'
 import { deleteAndWait } from '../topics/delete.ts'
-import { awaitUsable } from './metadata.ts'
+import { checkGrowth, grow, growthRisks } from '../topics/grow.ts'
 import {
   changedOptions,
   describedBroker,
@@ -29,7 +36,7 @@ import {
 } from './topic-configs.ts'
 import { findKafkaTopic, isReservedName, topicRefusal, uuidOf } from './topic-names.ts'
 
-type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'replicas' | 'held'>
+type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'replicas' | 'held' | 'plan'>
 
 /** Authorizes the request, and returns its topic as of a linearizable read, or undefined if there is none. */
 function* lookUp(
@@ -150,6 +157,45 @@ function* handleAlter(
   if (!dryRun && !isSame) yield* applyChange(context, { kind: 'alter-topic', name, config })
 }
 
+function* handleGrow(
+  context: Context,
+  request: ApiRequest<'kafka-create-partitions'>,
+): ReplyTask<'kafka-create-partitions'> {
+  const { partitions: count, isPlacedManually, dryRun } = request.body
+  const topic = yield* existingTopic(context, request, 'manage')
+  const { name } = topic
+  const refusal = growthRefusal(context.metadata().state, topic, count)
+  if (refusal?.code === 'QUORATE_INVALID_ARGUMENT')
+    throw new KafkaArgumentError('INVALID_PARTITIONS', refusal.detail)
+  checkGrowth(context, topic, count)
+  if (count === topic.partitions.length)
+    throw new KafkaArgumentError(
+      'INVALID_PARTITIONS',
+      `${name} already has ${counted(count, 'partition')}`,
+    )
+  if (isPlacedManually)
+    throw new KafkaArgumentError(
+      'INVALID_REPLICA_ASSIGNMENT',
+      'quorate places replicas itself; leave the assignment out',
+    )
+  // This request can neither ask for confirmation nor be forced, so it is refused where the command would ask.
+  const isOrdered = [...context.metadata().groupsOfTopic(topic.id)].some(
+    ({ protocol, orderBy }) => protocol !== 'kafka' && orderBy !== 'none',
+  )
+  const risks = yield* growthRisks(context, topic)
+  const force = risks.length > 0 ? ' --force' : ''
+  if (isOrdered)
+    risks.unshift(
+      `a native group consumes ${name} in order, and a key's new records could overtake its old ones`,
+    )
+  if (risks.length > 0)
+    throw new KafkaArgumentError(
+      'POLICY_VIOLATION',
+      `${risks.join('; ')}; to add the partitions anyway, run: quorate topic alter ${name} --partitions ${count}${force}`,
+    )
+  if (!dryRun) yield* grow(context, topic, count)
+}
+
 function* handleTopicConfigs(
   context: Context,
   request: ApiRequest<'kafka-topic-configs'>,
@@ -172,6 +218,7 @@ export const kafkaTopicsModule = handlerModule({
   'kafka-delete-topic': handleDelete,
   'kafka-delete-records': handleDeleteRecords,
   'kafka-alter-configs': handleAlter,
+  'kafka-create-partitions': handleGrow,
   'kafka-topic-configs': handleTopicConfigs,
   'kafka-broker-configs'(context, { body, respond }): undefined {
     respond(brokerConfigs(context, body.broker))

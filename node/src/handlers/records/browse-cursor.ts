@@ -7,14 +7,17 @@
 import { QuorateError } from '@quorate/protocol'
 import { VarintReader, writeVarlong } from '@quorate/protocol/private'
 import { invalidRequest } from '../../api/request.ts'
+import { limits } from '../../limits/limits.ts'
 
 /** What a cursor is valid for. */
 export interface CursorScope {
   /** The id of the topic as clients see it, which also identifies the cluster. */
   readonly topicId: number
   readonly backwards: boolean
-  /** The partitions that are read. Invariant: they are consecutive, and there is at least one. */
+  /** The partitions that are read. Invariant: there is at least one. */
   readonly partitions: readonly number[]
+  /** True if partitions were added to the topic. A cursor from before then lacks their positions, which are 0. */
+  readonly hasGrown: boolean
 }
 
 const varlongBytesMax = 10
@@ -29,7 +32,7 @@ export function encodeCursor(scope: CursorScope, positions: readonly number[]): 
 
 /** Returns the position in each partition of the scope. Throws QUORATE_INVALID_REQUEST if the cursor does not fit. */
 export function decodeCursor(scope: CursorScope, cursor: string): number[] {
-  const [topicId, backwards, first, ...differences] = numbersOf(cursor, scope)
+  const [topicId, backwards, first, ...differences] = numbersOf(cursor)
   let sum = 0
   const positions = differences.map((difference) => {
     sum += difference
@@ -43,20 +46,26 @@ export function decodeCursor(scope: CursorScope, cursor: string): number[] {
   if (
     backwards !== Number(scope.backwards) ||
     first !== scope.partitions[0] ||
-    positions.length !== scope.partitions.length
+    positions.length > scope.partitions.length ||
+    (positions.length < scope.partitions.length && !scope.hasGrown)
   )
     throw invalidRequest('after is incomplete, or belongs to another order, partition or key')
-  return positions
+  return scope.partitions.map((_, at) => positions[at] ?? 0)
+}
+
+/** Returns the number of partitions for which a cursor has a position. */
+export function positionCountOf(cursor: string): number {
+  return numbersOf(cursor).length - 3
 }
 
 /** Returns an empty list if the text is not a list of numbers. */
-function numbersOf(cursor: string, { partitions }: CursorScope): number[] {
+function numbersOf(cursor: string): number[] {
   if (!/^[\w-]+$/.test(cursor)) return []
   const reader = new VarintReader(Buffer.from(cursor, 'base64url'))
   const numbers: number[] = []
   try {
     // One number too many is enough to refuse the cursor.
-    while (reader.remaining > 0 && numbers.length < partitions.length + 4)
+    while (reader.remaining > 0 && numbers.length < limits.partitionsPerTopicMax + 4)
       numbers.push(reader.varlong())
   } catch (error) {
     if (error instanceof QuorateError) return []

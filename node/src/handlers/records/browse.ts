@@ -16,15 +16,17 @@ import {
   waitFor,
 } from '../../api/task.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
+import { partitionCountsOf } from '../../metadata/state.ts'
 import { required } from '../../observe/invariants.ts'
 import { recordToShow } from '../../partition/leader/batch-decoder.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { endWaitMethod, waitSliceMs } from '../common/long-polls.ts'
+import { catchUp } from '../common/metadata.ts'
 import { callPeer } from '../common/peer-calls.ts'
 import { checkStillAllowed, recordsBytesMax } from '../common/record-replies.ts'
 import { checkExists, checkPartition, resolveTopic } from '../common/topic-lookup.ts'
-import { type CursorScope, decodeCursor, encodeCursor } from './browse-cursor.ts'
+import { type CursorScope, decodeCursor, encodeCursor, positionCountOf } from './browse-cursor.ts'
 import {
   awaitMethod,
   batchMethod,
@@ -55,16 +57,24 @@ function* handleRead(context: Context, request: ApiRequest<'read'>): ReplyTask<'
     throw invalidRequest('give only one of from, offset and timeMs')
   if (offset !== undefined && partition === undefined)
     throw invalidRequest('offset needs partition, because each partition has its own offsets')
-  const topic = yield* resolveTopic(context, request, request.topic)
+  // The previous page may come from a node that already knows of added partitions.
+  const { after } = request.body
+  let topic = yield* resolveTopic(context, request, request.topic, { partition })
+  if (after !== undefined && positionCountOf(after) > partitionsOf(topic, request.body).length) {
+    yield* catchUp(context)
+    topic = checkExists(context, topic.id)
+  }
   return yield* new Reading(context, request, topic).run()
 }
 
+/** Returns the partitions to read. When a topic grows, this list only gets longer, so a cursor stays valid. */
 function partitionsOf(topic: TopicMetadata, { partition, key }: RequestOf<'read'>): number[] {
   if (partition !== undefined) {
     checkPartition(topic, partition)
     return [partition]
   }
-  if (key !== undefined) return [partitionForKey(key, topic.partitions.length)]
+  if (key !== undefined)
+    return [...new Set(partitionCountsOf(topic).map((count) => partitionForKey(key, count)))]
   return topic.partitions.map((_, each) => each)
 }
 
@@ -101,6 +111,7 @@ class Reading {
       topicId: context.cluster.topicIds.toClient(topic.id),
       backwards: body.order === 'newest',
       partitions: partitionsOf(topic, body),
+      hasGrown: topic.growths !== undefined,
     }
   }
 
@@ -167,7 +178,13 @@ class Reading {
   }
 
   #pick(positions: readonly number[], partitions: readonly number[]): number[] {
-    return partitions.map((partition) => positions[partition - this.#scope.partitions[0]!]!)
+    return partitions.map((partition) => positions[this.#placeOf(partition)]!)
+  }
+
+  /** Returns the index of a partition in the scope, and so in a list of positions. */
+  #placeOf(partition: number): number {
+    const { partitions } = this.#scope
+    return partitions[partition] === partition ? partition : partitions.indexOf(partition)
   }
 
   /** Groups the partitions by their leader, or returns an error if one has no leader. */
@@ -192,11 +209,11 @@ class Reading {
     const positions = partitions.map(() => 0)
     for (const [index, [, led]] of shares.entries()) {
       for (const [at, partition] of led.entries())
-        positions[partition - partitions[0]!] = pages[index]!.positions[at]!
+        positions[this.#placeOf(partition)] = pages[index]!.positions[at]!
     }
     // A partition continues at its first record that did not make it into this page.
     for (const { partition, offset } of left.toReversed())
-      positions[partition - partitions[0]!] = backwards ? offset + 1 : offset
+      positions[this.#placeOf(partition)] = backwards ? offset + 1 : offset
     return positions
   }
 

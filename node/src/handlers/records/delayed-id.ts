@@ -21,7 +21,10 @@ export function* resolveDelayedId(
     throw invalid(`id ${shown(id)} belongs to topic ${name.topic}, not to ${request.topic}`)
   const topicId = context.cluster.topicIds.fromClient(name.topicId)
   if (topicId === undefined) throw invalid(`id ${shown(id)} does not come from this cluster`)
-  const topic = yield* resolveTopic(context, request, request.topic, { topicId })
+  const topic = yield* resolveTopic(context, request, request.topic, {
+    topicId,
+    partition: name.partition,
+  })
   const mayExist = topic.id === topicId && name.partition < topic.partitions.length
   return { topic, ...(mayExist && { found: name }) }
 }

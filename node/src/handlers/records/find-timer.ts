@@ -5,6 +5,7 @@ import { partitionForKey, QuorateError, type TransactResult } from '@quorate/pro
 import { s, timerHash, timerKey, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
+import { firstPartitionCount } from '../../metadata/state.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 
@@ -22,9 +23,9 @@ export type TimerPlace = ValueOf<typeof placeSchema>
 export type TimerState = ValueOf<typeof stateSchema>
 
 /** Returns where a topic keeps the timer with this name. Throws QUORATE_INVALID_ARGUMENT if the name is invalid. */
-export function placeOfTimer({ id, partitions }: TopicMetadata, name: string): TimerPlace {
-  const partition = partitionForKey(timerKey(name, {}), partitions.length)
-  return { topicId: id, partition, hash: timerHash(name) }
+export function placeOfTimer(topic: TopicMetadata, name: string): TimerPlace {
+  const partition = partitionForKey(timerKey(name, {}), firstPartitionCount(topic))
+  return { topicId: topic.id, partition, hash: timerHash(name) }
 }
 
 export const findTimerMethod: PeerMethod<TimerPlace, TimerState, Needs<'held'>> = {

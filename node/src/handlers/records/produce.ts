@@ -24,7 +24,10 @@ const encoder = new TextEncoder()
 
 function* handleProduce(context: Context, request: ApiRequest<'produce'>): ReplyTask<'produce'> {
   const { key, headers, value } = request.body
-  const topic = yield* resolveTopic(context, request, request.topic, { forProduce: true })
+  const topic = yield* resolveTopic(context, request, request.topic, {
+    forProduce: true,
+    partition: request.body.partition,
+  })
   const record = {
     key: key === undefined ? null : encoder.encode(key),
     value: joinChunks(value),

@@ -8,11 +8,11 @@ import type { OffsetsAnswer } from '../../partition/leader/log-reads.ts'
 import { refusedFetch } from '../../partition/partition-message.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { atLeader, type LocalOutcome, leaderHint } from '../common/leaders.ts'
-import { isDeleted } from '../common/metadata.ts'
-import { checkPartition, resolveTopic, unknownTopic } from '../common/topic-lookup.ts'
+import { catchUp, isDeleted } from '../common/metadata.ts'
+import { checkPartition, countsField, resolveTopic, unknownTopic } from '../common/topic-lookup.ts'
 
 type Context = Needs<
-  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas'
+  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas' | 'olderClients'
 >
 
 function handleFetch(context: Context, request: ApiRequest<'fetch'>): undefined {
@@ -20,6 +20,11 @@ function handleFetch(context: Context, request: ApiRequest<'fetch'>): undefined 
   const topicId = context.cluster.topicIds.fromClient(asked.topicId)
   if (topicId === undefined) {
     respond(refused('QUORATE_UNKNOWN_TOPIC'))
+    return
+  }
+  const refusal = context.olderClients.admit(request.caller, context.metadata().topicById(topicId))
+  if (refusal !== undefined) {
+    respond({ ...refused(refusal.code), detail: refusal.detail ?? '' })
     return
   }
   const fetch = { ...asked, topicId }
@@ -43,16 +48,28 @@ function refused(error: NonNullable<FetchReply['error']>): FetchReply {
 }
 
 function* handleOffsets(context: Context, request: ApiRequest<'offsets'>): ReplyTask<'offsets'> {
-  const { partition, at, topicId: clientId } = request.body
+  const { partition, at, topicId: clientId, withCounts } = request.body
+  const addsCounts = withCounts === true && !request.isForwarded
+  if (addsCounts) yield* catchUp(context)
   const topicId = clientId === undefined ? undefined : context.cluster.topicIds.fromClient(clientId)
-  const topic = yield* resolveTopic(context, request, request.topic, { topicId })
+  const topic = yield* resolveTopic(context, request, request.topic, { topicId, partition })
   // A topic that was deleted and created again under the same name is a different topic.
   if (clientId !== undefined && topicId !== topic.id) throw unknownTopic(topic.name)
   checkPartition(topic, partition)
-  return yield* atLeader(context, request, { topicId: topic.id, partition }, (replica, done) => {
-    const respond = (answer: OffsetsAnswer): void => done(outcomeOf(partition, answer))
-    if (!replica.send({ type: 'offsets', at, respond })) done({ retry: 'QUORATE_OVERLOADED' })
-  })
+  // Only streams give a topic id. One that finds its known partitions empty would end without ever sending `fetch`.
+  const refusal =
+    clientId === undefined ? undefined : context.olderClients.admit(request.caller, topic)
+  if (refusal !== undefined) throw refusal
+  const reply = yield* atLeader(
+    context,
+    request,
+    { topicId: topic.id, partition },
+    (replica, done) => {
+      const respond = (answer: OffsetsAnswer): void => done(outcomeOf(partition, answer))
+      if (!replica.send({ type: 'offsets', at, respond })) done({ retry: 'QUORATE_OVERLOADED' })
+    },
+  )
+  return addsCounts ? { ...reply, ...countsField(topic) } : reply
 }
 
 function outcomeOf(partition: number, answer: OffsetsAnswer): LocalOutcome<OffsetsReply> {

@@ -35,6 +35,7 @@ import {
   ttlMsOf,
 } from '@quorate/protocol/private'
 import type { TopicMetadata } from '../../metadata/machine.ts'
+import { firstPartitionCount } from '../../metadata/state.ts'
 import type { Steps } from '../../text/steps.ts'
 import { checkPartition } from '../common/topic-lookup.ts'
 
@@ -138,7 +139,9 @@ export function byPartition(
       naming(at, records.length, () => checkPartition(topic, partition))
       return partition
     }
-    if (key !== null) return partitionForKey(key, count)
+    // A timer stays in the partition where later sends and cancellations look for its name.
+    if (key !== null)
+      return partitionForKey(key, terms.timer === undefined ? count : firstPartitionCount(topic))
     if (terms.idempotency !== undefined) return partitionForIdempotency(terms.idempotency, count)
     drawn ??= draw(count)
     return drawn

@@ -63,7 +63,11 @@ function* handleSend(context: Context, request: ApiRequest<'send'>): ReplyTask<'
     throw invalid(`a send has 1 to ${sendRecordsMax} records, not ${length}`)
   const checks = checkRecords(request.body.records, context.held.clusterTimeMs())
   const records = yield* context.shares.paced(request.caller, checks)
-  const topic = yield* resolveTopic(context, request, request.topic, { forProduce: true })
+  const highest = records.reduce((most, { partition = 0 }) => Math.max(most, partition), 0)
+  const topic = yield* resolveTopic(context, request, request.topic, {
+    forProduce: true,
+    partition: highest,
+  })
   const deadline = yield* deadlineIn(limits.plainRequestTimeoutMs)
   const results: Result[] = []
   const send = { context, request, topic, deadline, results }

@@ -33,12 +33,14 @@ export type WriteContext = Needs<
   'guard' | 'shares' | 'held' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'replicas'
 >
 
-function handleWrite(context: WriteContext & Authorizing, request: ApiRequest<'write'>): undefined {
+type Context = WriteContext & Authorizing & Needs<'olderClients'>
+
+function handleWrite(context: Context, request: ApiRequest<'write'>): undefined {
   context.shares.begin(request.caller, writeItems(context, request), request.abort)
 }
 
 /** A request can have tens of thousands of items, so it may pause between them. */
-function* writeItems(context: WriteContext & Authorizing, request: ApiRequest<'write'>): Steps {
+function* writeItems(context: Context, request: ApiRequest<'write'>): Steps {
   const items = request.body
   const results: (WriteResult | undefined)[] = new Array(items.length)
   let open = items.length
@@ -56,10 +58,12 @@ function* writeItems(context: WriteContext & Authorizing, request: ApiRequest<'w
   for (let position = 0; position < items.length; position += 1) {
     const item = items[position]!
     if (position > 0) yield
-    const refusal = isChecked
+    const denial = isChecked
       ? refusalOf(context, request, [onTopicId('produce', item.topicId)])
       : undefined
     const topicId = context.cluster.topicIds.fromClient(item.topicId)
+    const topic = context.metadata().topicById(topicId ?? 0)
+    const refusal = denial ?? context.olderClients.admit(request.caller, topic)
     if (topicId === undefined) settle(position, failed(item, 'QUORATE_UNKNOWN_TOPIC'))
     else if (refusal !== undefined) settle(position, refused(item, refusal))
     else {

@@ -14,11 +14,11 @@ import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { leaderHint, nodeAddresses } from '../common/leaders.ts'
 import { catchUp } from '../common/metadata.ts'
 import { callUnlessSilent, servedBy } from '../common/peer-calls.ts'
-import { resolveTopic } from '../common/topic-lookup.ts'
+import { countsField, resolveTopic } from '../common/topic-lookup.ts'
 import { summaryOf } from './options.ts'
 
 type Context = Needs<
-  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas'
+  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas' | 'olderClients'
 >
 
 function* handleDescribe(context: Context, request: ApiRequest<'describe'>): ReplyTask<'describe'> {
@@ -98,8 +98,10 @@ export function membersOf({ replicas, removing }: TopicPartition): readonly Repl
 }
 
 function* handleRoute(context: Context, request: ApiRequest<'route'>): ReplyTask<'route'> {
-  const options = { forProduce: request.body.create === true }
+  const options = { forProduce: request.body.create === true, partition: request.body.partition }
   const topic = yield* resolveTopic(context, request, request.topic, options)
+  const refusal = context.olderClients.admit(request.caller, topic)
+  if (refusal !== undefined) throw refusal
   return {
     topic: topic.name,
     topicId: context.cluster.topicIds.toClient(topic.id),
@@ -112,6 +114,7 @@ function* handleRoute(context: Context, request: ApiRequest<'route'>): ReplyTask
         ...(hint?.node === undefined ? {} : { leader: hint.node }),
       }
     }),
+    ...countsField(topic),
     nodes: nodeAddresses(context),
   }
 }

@@ -2,6 +2,7 @@
 // option needs no change here.
 
 import {
+  QuorateError,
   subjectMatches,
   type TopicSummary,
   topicPatternRule,
@@ -10,17 +11,21 @@ import {
 } from '@quorate/protocol'
 import { topicOptionList } from '@quorate/protocol/private'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
+import type { Task } from '../../api/task.ts'
+import { kafkaLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { defaultReplicas } from '../../metadata/execute-nodes.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { wantedReplicas } from '../../metadata/state.ts'
 import { reportedOptions } from '../../metadata/topic-config.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
-import { applyChange } from '../common/metadata.ts'
+import { applyChange, reachLevel, synchronize } from '../common/metadata.ts'
 import { firstWithin } from '../common/page.ts'
-import { visibleTopics } from '../common/topic-lookup.ts'
+import { countsField, missingTopic, visibleTopics } from '../common/topic-lookup.ts'
+import { awaitLeadersMethod } from './await-usable.ts'
+import { checkGrowth, grow, growthRisks, topicUseMethod } from './grow.ts'
 
-type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog'>
+type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'plan'>
 
 function* handleCreate(context: Context, request: ApiRequest<'create'>): ReplyTask<'create'> {
   const { topic: name, body } = request
@@ -35,13 +40,39 @@ function* handleCreate(context: Context, request: ApiRequest<'create'>): ReplyTa
 
 function* handleAlter(context: Context, request: ApiRequest<'alter'>): ReplyTask<'alter'> {
   const { topic: name, body } = request
-  if (Object.keys(body).length === 0) {
-    const options = ['replicas', ...topicOptionList.map((option) => option.name)]
+  const { partitions, force, ...settings } = body
+  const isAltered = Object.keys(settings).length > 0
+  if (!isAltered && partitions === undefined) {
+    const options = ['partitions', 'replicas', ...topicOptionList.map((option) => option.name)]
     throw invalidRequest(`there is nothing to change; give at least one of ${options.join(', ')}`)
   }
-  const { replicas, ...config } = body
-  yield* applyChange(context, { kind: 'alter-topic', name, config, replicas })
+  // The growth is checked first and made last, so that a refused request changes nothing.
+  const grown =
+    partitions === undefined
+      ? undefined
+      : yield* topicToGrow(context, name, partitions, force === true)
+  const { replicas, ...config } = settings
+  if (isAltered) yield* applyChange(context, { kind: 'alter-topic', name, config, replicas })
+  if (grown !== undefined && partitions !== undefined) yield* grow(context, grown, partitions)
   return summaryNow(context, name)
+}
+
+/** Returns the topic if it may grow to `count` partitions, or undefined if it has that many. Throws otherwise. */
+function* topicToGrow(
+  context: Context,
+  name: string,
+  count: number,
+  isForced: boolean,
+): Task<TopicMetadata | undefined> {
+  yield* reachLevel(context, kafkaLevel)
+  yield* synchronize(context)
+  const topic = context.metadata().topicByName(name)
+  if (topic === undefined) throw missingTopic(name)
+  checkGrowth(context, topic, count)
+  if (count === topic.partitions.length) return undefined
+  const risks = isForced ? [] : yield* growthRisks(context, topic)
+  if (risks.length > 0) throw new QuorateError('QUORATE_TOPIC_IN_USE', risks.join('; '))
+  return topic
 }
 
 function summaryNow(context: Context, name: string): TopicSummary {
@@ -72,7 +103,7 @@ function* handleList(context: Context, request: ApiRequest<'list'>): ReplyTask<'
 }
 
 export function summaryOf(
-  context: Context,
+  context: Needs<'cluster' | 'metadata'>,
   topic: TopicMetadata,
   options = reportedOptions(topic.config, context.metadata().state.level),
 ): TopicSummary {
@@ -83,12 +114,16 @@ export function summaryOf(
     partitions: topic.partitions.length,
     replicas: wantedReplicas(topic),
     ...options,
+    ...countsField(topic),
     ...(closingTopics.has(topic.id) && { closing: true }),
   }
 }
 
-export const topicOptionsModule = handlerModule({
-  create: handleCreate,
-  alter: handleAlter,
-  list: handleList,
-})
+export const topicOptionsModule = handlerModule(
+  {
+    create: handleCreate,
+    alter: handleAlter,
+    list: handleList,
+  },
+  [awaitLeadersMethod, topicUseMethod],
+)

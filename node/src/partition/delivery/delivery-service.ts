@@ -7,6 +7,7 @@ import { type GroupStart, isLetterTopic } from '@quorate/protocol'
 import { groupSettingsLevel, groupsLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
+import { isAddedAfter } from '../../metadata/state.ts'
 import { type InvariantChecker, required } from '../../observe/invariants.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import { quorumHeardMs } from '../../replication/quorum-contact.ts'
@@ -314,7 +315,7 @@ export class DeliveryService implements LeaderService, LedPartition {
     if (group !== undefined) group.changed(record)
     else if (this.#changing.has(id)) return
     else if (
-      record.protocol !== 'kafka' &&
+      (record.protocol !== 'kafka' || this.#isAddedAfter(record)) &&
       this.leadership.machine.part(cursors).get(id) === undefined
     )
       this.#start(record)
@@ -347,10 +348,19 @@ export class DeliveryService implements LeaderService, LedPartition {
    * Returns where a new group starts. If this leader learns of the group late, `latest` becomes the time of
    * registration, so that the records sent since then are not skipped.
    */
-  #startOf({ from, registeredAtMs }: GroupRecord): GroupStart {
+  #startOf(record: GroupRecord): GroupStart {
+    if (this.#isAddedAfter(record)) return 'earliest'
+    const { from, registeredAtMs } = record
     const ageMs = this.leadership.host.logTimeMs() - registeredAtMs
     const isLate = this.#begunMs > registeredAtMs || ageMs > justRegisteredMs
     return from === 'latest' && isLate ? { timeMs: registeredAtMs } : from
+  }
+
+  /** Returns true if this partition was added to the group's topic after the group had registered there. */
+  #isAddedAfter(record: GroupRecord): boolean {
+    const { topicId, partition } = this.leadership.host.shard
+    const topic = this.#node.metadata().topicById(topicId)
+    return topic !== undefined && isAddedAfter(topic, partition, record)
   }
 
   #drop(groupId: number): void {

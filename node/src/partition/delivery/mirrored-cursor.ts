@@ -41,7 +41,7 @@ export class MirroredCursor {
     this.#willExist = this.exists
   }
 
-  /** Whether the partition has a cursor, which it does only after the group's first commit for it. */
+  /** Whether the partition has a cursor, which it gets at the group's first commit for it, or when it is added. */
   get exists(): boolean {
     return this.#leadership.machine.part(cursors).get(this.#groupId) !== undefined
   }

@@ -84,6 +84,12 @@ export class IdempotencyKeys extends TabledPart<'windowMs'> {
     return stored && !this.#isOver(stored, logTimeMs) ? stored : this.#delayed.get(key)
   }
 
+  /** Returns true if `find` would find any key. */
+  remembersAny(logTimeMs: number): boolean {
+    for (const send of this.#stored.values()) if (!this.#isOver(send, logTimeMs)) return true
+    return this.#delayed.size > 0
+  }
+
   change(change: HeldChange, step: ChangeStep): string | undefined {
     const timeMs = this.steadyMs(step.appendTimeMs)
     if (change.kind === 'window') this.counters.windowMs = change.windowMs

@@ -6,6 +6,7 @@ import { rateStepMs } from '@quorate/protocol'
 import { type ClusterLevel, groupSettingsLevel } from '../../limits/level.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
+import { firstPartitionCount } from '../../metadata/state.ts'
 import { type Past, type RatedDelivery, RateGate } from './rate-gate.ts'
 import {
   type LoanAnswer,
@@ -134,7 +135,8 @@ export class NodeRates {
   }
 
   #limitSetBy({ id, topicId, pattern = '', rate }: GroupRecord): RateLimit | undefined {
-    const partitions = this.#dependencies.metadata().topicById(topicId)?.partitions.length
+    const topic = this.#dependencies.metadata().topicById(topicId)
+    const partitions = topic && firstPartitionCount(topic)
     const stepMs = rate && rateStepMs(rate)
     if (partitions === undefined || stepMs === undefined) return undefined
     return { key: `${id} ${stepMs} ${pattern}`, stepMs, topicId, partitions }

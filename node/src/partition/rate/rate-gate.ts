@@ -113,7 +113,11 @@ export class RateGate implements Waiter {
 
   #ownsSlotsOf({ limit }: RatePool): boolean {
     const { group, partition } = this.delivery
-    return group.topicId === limit.topicId && partition !== replayPartition
+    return (
+      group.topicId === limit.topicId &&
+      partition !== replayPartition &&
+      partition < limit.partitions
+    )
   }
 
   backlog(): number {

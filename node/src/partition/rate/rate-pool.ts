@@ -15,6 +15,7 @@ export interface RateLimit {
   readonly stepMs: number
   /** The topic whose partitions own the slots. */
   readonly topicId: number
+  /** The number of partitions that own slots. Partitions that were added to the topic own none, and borrow them. */
   readonly partitions: number
 }
 

@@ -72,12 +72,29 @@ export function restoredOffset(
   used: number,
 ): number {
   const { topic, partition, restoreTimeMs } = restore
-  const offset = (restoreTimeMs - topic.createdAtMs) * offsetsPerMs + offsetsSpare
+  const offset = offsetAtAge(restoreTimeMs - topic.createdAtMs)
   if (offset > used && offset <= offsetMax) return offset
   const fault = offset <= used ? `is not above ${used}, which it has reached` : 'is too large'
   throw new QuorateError(
     'QUORATE_INVALID_ARGUMENT',
     `cannot restore partition ${topic.name}/${partition}: by the time of the restore it would continue at offset ${offset}, which ${fault}; check the clock of the machine that wrote the cluster plan, and create a new plan`,
+  )
+}
+
+/** Returns an offset that no history of a topic of this age has reached. */
+function offsetAtAge(ageMs: number): number {
+  return ageMs * offsetsPerMs + offsetsSpare
+}
+
+/**
+ * Adds the entry with which a partition begins if it was added to a restored topic at the age `ageMs`. The lost history
+ * may have had a partition with the same number, and users' databases may hold marks for its offsets.
+ */
+export function addFirstGap(run: EntryRun, ageMs: number): void {
+  const offset = Math.min(offsetAtAge(ageMs), offsetMax)
+  run.addRestore(
+    encodeRestore({ offset, delayedNumber: offset, calendarJumpMs: 0, moved: [] }),
+    offset,
   )
 }
 

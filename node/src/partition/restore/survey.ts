@@ -6,6 +6,8 @@ import { decodeLetterCopy, holdsLetters, readBatchHeader, WalkedBatch } from '@q
 import { compactRecord } from '@quorate/protocol/private'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
+import { isAddedAfter } from '../../metadata/state.ts'
+import { required } from '../../observe/invariants.ts'
 import { EntryType, type LogEntry, type ShardId } from '../../storage/log/log-entry.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import { changesOf } from '../parts/change-codec.ts'
@@ -128,7 +130,10 @@ class Survey {
       const moved = this.#moved.get(keyOf(shard.topicId, origin)) ?? 0
       const arrived = queue === undefined ? 0 : this.#arrivedAt(keyOf(queue.id, origin))
       if (moved === arrived) return []
-      return { ...shard, groupId, moved, arrived, startsAtEnd: from === 'latest' }
+      const topic = required(metadata.topicById(shard.topicId), 'the topic of a group exists')
+      const startsAtEnd =
+        from === 'latest' && !isAddedAfter(topic, shard.partition, { id: groupId })
+      return { ...shard, groupId, moved, arrived, startsAtEnd }
     })
   }
 

@@ -198,7 +198,7 @@ function checkState(machine: MetadataMachine, homes: Map<number, Home>): void {
     )
     for (const place of wanted) {
       // What is wanted is on a node of the cluster, in its present incarnation.
-      expect(isAlive(state, place, shard.topicId)).toBe(true)
+      expect(isAlive(state, place, shard)).toBe(true)
     }
     for (const { replicaId, nodeId: node, sinceIndex } of [...wanted, ...removing]) {
       expect(live.has(replicaId)).toBe(false)

@@ -1,0 +1,37 @@
+// Waits until every node that is up knows a topic's partitions and their leaders. Many clients use a new partition at once,
+// at any node, and either fail or back off for long if it has no leader.
+
+import { s } from '@quorate/protocol/private'
+import type { PeerMethod } from '../../api/peers.ts'
+import { deadlineIn, type Task } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
+import type { TopicPartition } from '../../metadata/machine.ts'
+import type { Needs } from '../common/context.ts'
+import { trySynchronize } from '../common/metadata.ts'
+import { callAll, servedBy } from '../common/peer-calls.ts'
+
+const leaderPollMs = 10
+
+/** Waits briefly, and returns whether or not the topic has become usable. */
+export function* awaitUsable(context: Needs<'peers'>, topicId: number): Task {
+  yield* callAll(context, awaitLeadersMethod, { topicId })
+}
+
+export const awaitLeadersMethod: PeerMethod<
+  { readonly topicId: number },
+  boolean,
+  Needs<'host' | 'cluster' | 'metadata' | 'metadataLog'>
+> = {
+  name: 'await-leaders',
+  request: s.inline({ topicId: s.count }),
+  reply: s.flag,
+  serve: servedBy(function* (context, { topicId }) {
+    const deadline = yield* deadlineIn(limits.peerQuestionTimeoutMs)
+    yield* trySynchronize(context, deadline.atMs)
+    const lacksLeader = ({ partition }: TopicPartition): boolean =>
+      context.cluster.leaders.get({ topicId, partition })?.node === undefined
+    while (context.metadata().topicById(topicId)?.partitions.some(lacksLeader))
+      if (!(yield* deadline.backOff(leaderPollMs))) return false
+    return true
+  }),
+}
