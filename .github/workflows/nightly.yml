@@ -53,6 +53,7 @@ jobs:
           - sim-timers
           - sim-mistakes
           - sim-kafka
+          - sim-streams
           - sim-zones
           - sim-backup
     env:

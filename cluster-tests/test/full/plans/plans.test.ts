@@ -31,6 +31,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-mistakes': { plansMin: 8, plansMax: 24 },
   // These seeds draw each of the eight scenes, and then build on each of nine other kinds.
   'sim-kafka': { plansMin: 17, plansMax: 49 },
+  // These seeds draw each scene, and then build on plans of `sim-kafka`.
+  'sim-streams': { plansMin: 8, plansMax: 16 },
 }
 const countedMin = 500
 const zeroAcksMax = 0.01

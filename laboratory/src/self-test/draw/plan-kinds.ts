@@ -22,6 +22,7 @@ export const planKindTable = {
   'sim-backup': 'plans of all other kinds with online backups, lost majorities and restores',
   'sim-mistakes': 'nodes are formatted again from the old cluster plan, or start from old copies',
   'sim-kafka': 'Kafka producers, readers and groups beside native clients, under all faults',
+  'sim-streams': 'plans of sim-kafka with Kafka transactions, compaction and growing topics',
 } as const satisfies Readonly<Record<string, string>>
 
 export type PlanKind = keyof typeof planKindTable

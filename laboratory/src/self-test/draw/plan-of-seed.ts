@@ -21,6 +21,7 @@ import { mixedPlans } from './mixed-plans.ts'
 import { type PlanKind, planKinds } from './plan-kinds.ts'
 import { shapedPlans } from './shaped-plans.ts'
 import { soakPlans } from './soak-plans.ts'
+import { streamsPlans } from './streams-plans.ts'
 import { withTimers } from './timer-plans.ts'
 import { zonePlans } from './zone-plans.ts'
 
@@ -31,7 +32,7 @@ import { zonePlans } from './zone-plans.ts'
 type Drawing = fc.Arbitrary<Plan> | ((seed: number) => fc.Arbitrary<Plan>)
 
 /** The kinds whose plans build on those of other kinds. */
-type Overlay = 'sim-fabric' | 'sim-timers' | 'sim-backup' | 'sim-kafka'
+type Overlay = 'sim-fabric' | 'sim-timers' | 'sim-backup' | 'sim-kafka' | 'sim-streams'
 
 const drawings: Readonly<Record<Exclude<PlanKind, Overlay>, Drawing>> = {
   sim: planArbitrary,
@@ -87,6 +88,10 @@ export function planOfSeed(seed: number, kind: PlanKind = 'sim'): Plan {
     return backupSceneOf(seed) ?? draw(withBackups(basePlanOfSeed(seed, kind)), seed)
   if (kind === 'sim-kafka')
     return kafkaSceneOf(seed) ?? draw(withKafka(planInTurn(seed, kindsUnderKafka), seed), seed)
+  if (kind === 'sim-streams') {
+    const kafkaPlan = (): Plan => planOfSeed(seed + seedsApart, 'sim-kafka')
+    return draw(streamsPlans(seed, kafkaPlan), seed)
+  }
   const drawing = drawings[kind]
   const drawn = draw(typeof drawing === 'function' ? drawing(seed) : drawing, seed)
   const hasUsers = kindsWithUsers.includes(kind) && seed % usersEvery === 0
