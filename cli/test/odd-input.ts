@@ -266,6 +266,10 @@ const rights: Readonly<Record<string, readonly Row[]>> = {
   '--manage': topicGrant,
   '--group': groupGrant,
   '--manage-group': groupGrant,
+  '--transactional-id': [
+    ['x'.repeat(256), 'is not a transactional id'],
+    ['app-*', accepted],
+  ],
   '--publish': subjectGrant,
   '--subscribe': subjectGrant,
 }

@@ -1,7 +1,7 @@
 // The operations on users, the lock and the cluster secret. They are part of the table in operations.ts.
 import * as access from './access-bodies.ts'
 import { nothing, theUser } from './changes.ts'
-import { accessLevel } from './feature-levels.ts'
+import { accessLevel, kafkaLevel } from './feature-levels.ts'
 import { operation } from './operation.ts'
 import { admin } from './rights.ts'
 
@@ -12,7 +12,10 @@ export const accessOperations = {
     reply: access.accessChange,
     needs: admin,
     changes: theUser,
-    level: accessLevel,
+    level: ({ grant = [], revoke = [] }) =>
+      [...grant, ...revoke].some(({ right }) => right === 'transactional-id')
+        ? kafkaLevel
+        : accessLevel,
     retry: 'unsafe',
     servedBy: 'all',
   }),

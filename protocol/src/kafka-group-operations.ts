@@ -97,6 +97,10 @@ export interface KafkaPosition {
   readonly committedLeaderEpoch: number
 }
 
+export interface KafkaCommit extends KafkaMembership {
+  readonly topics: KafkaPartitions<KafkaPosition & { readonly committedMetadata: string | null }>
+}
+
 /** Defines an operation on one group. Only the coordinator serves it, and other nodes fail it with QUORATE_NOT_LEADER. */
 function ofGroup<Request, Reply>(use: GroupUse, meaning: string): Operation<Request, Reply> {
   return {
@@ -146,16 +150,16 @@ export const kafkaGroupOperations = {
     'consume',
     'Removes members from a group.',
   ),
-  'kafka-commit-offsets': ofGroup<
-    KafkaMembership & {
-      readonly topics: KafkaPartitions<
-        KafkaPosition & { readonly committedMetadata: string | null }
-      >
-    },
-    KafkaPartitions<KafkaOutcome>
-  >('consume', 'Stores offsets. Each topic also needs the right to consume it.'),
+  'kafka-commit-offsets': ofGroup<KafkaCommit, KafkaPartitions<KafkaOutcome>>(
+    'consume',
+    'Stores offsets. Each topic also needs the right to consume it.',
+  ),
   'kafka-fetch-offsets': ofGroup<
-    KafkaPartitions | undefined,
+    {
+      readonly topics: KafkaPartitions | undefined
+      /** If true, a partition for which an open transaction has an offset gets UNSTABLE_OFFSET_COMMIT. */
+      readonly requireStable: boolean
+    },
     KafkaPartitions<KafkaPosition & KafkaOutcome & { readonly metadata: string }>
   >('describe', 'Returns the committed offsets of the given partitions, or all of them.'),
   'kafka-describe-group': ofGroup<undefined, KafkaGroupDescription | undefined>(

@@ -43,6 +43,8 @@ export interface KafkaOffsetQuery extends KafkaPartition {
    * gap in the offsets that a restore leaves.
    */
   readonly at: number | 'next'
+  /** If true, the latest offset of a compacted topic is found only after the Kafka transactions held there have ended. */
+  readonly awaitsTransactions?: boolean
 }
 
 export interface KafkaFoundOffset {

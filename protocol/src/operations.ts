@@ -36,6 +36,7 @@ import * as groups from './group-bodies.ts'
 import { kafkaGroupOperations } from './kafka-group-operations.ts'
 import { kafkaRecordOperations } from './kafka-record-operations.ts'
 import { kafkaTopicOperations } from './kafka-topic-operations.ts'
+import { kafkaTransactionOperations } from './kafka-transaction-operations.ts'
 import * as members from './member-bodies.ts'
 import { type BodySchema, empty, encoded, type Operation, operation } from './operation.ts'
 import type {
@@ -721,6 +722,7 @@ export const operations = {
   ...backupOperations,
   ...accessOperations,
   ...kafkaGroupOperations,
+  ...kafkaTransactionOperations,
 }
 
 /** The name of an operation. */

@@ -121,6 +121,7 @@ export type {
   KafkaTopicReference,
   KafkaTopicRoute,
 } from './kafka-topic-operations.ts'
+export type { KafkaProducer, KafkaProducerId } from './kafka-transaction-operations.ts'
 export { deadLetterQueueOf } from './letter-copy.ts'
 export { maxFrameBytes, maxKafkaBatchBytes, maxStoredBatchBytes } from './limits.ts'
 export { decodeLz77, decodeLz77InSteps, isLz77Format } from './lz77/decode.ts'
@@ -157,7 +158,11 @@ export {
 } from './plain-types.ts'
 export { refusalText } from './receipt-text.ts'
 export { type ReceivedMessage, receivedMessage } from './receive-bodies.ts'
-export { nativeBatchBytesMax, validateKafkaBatch } from './record-batch.ts'
+export {
+  nativeBatchBytesMax,
+  validateKafkaBatch,
+  withoutTransactionalFlag,
+} from './record-batch.ts'
 export { duration, type ReadRecord, type RecordContent, readRecord } from './record-bodies.ts'
 export { binaryHeaders, recordContent } from './record-content.ts'
 export { identityOf, isOfPartition, tagBatch, tagOf, tickIdentity } from './record-identity.ts'
@@ -275,6 +280,7 @@ export { compactRecord } from './compact-record.ts'
 export { EncodedHeaders, headerCount, separateHeaders } from './encoded-headers.ts'
 export { withExpiry } from './expiry.ts'
 export type {
+  KafkaCommit,
   KafkaGroupDescription,
   KafkaGroupListing,
   KafkaGroupState,

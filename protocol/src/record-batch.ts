@@ -54,6 +54,7 @@ export const batchCrcFrom: number = 21
 const minRecordBytes = 7
 const magic = 2
 const compressionMask = 0x07
+const transactionalFlag = 0x10
 /** The names of attribute bits 3 to 6, for error messages. A batch that sets any of these bits is refused. */
 const attributeNames = ['log append time', 'transactional', 'control', 'delete horizon']
 
@@ -153,13 +154,25 @@ export function validateBatch(bytes: Chunks | Uint8Array, isOfNode = false): Bat
  * validates the records of an uncompressed batch. Throws QUORATE_BATCH_TOO_LARGE or QUORATE_CORRUPT_BATCH. Do not rely
  * on `maxTimestampMs`, which some producers leave at -1.
  */
-export function validateKafkaBatch(batch: Chunks): BatchHeader {
-  const header = checkBatch(batch, readProducedHeader(batch), maxKafkaBatchBytes)
+export function validateKafkaBatch(batch: Chunks, isTransactional = false): BatchHeader {
+  const flags = isTransactional ? transactionalFlag : 0
+  const header = checkBatch(batch, readProducedHeader(batch), maxKafkaBatchBytes, flags)
+  if (isTransactional && ((header.attributes & flags) === 0 || header.producerId < 0))
+    throw corrupt('a request with a transactional id has a batch that is not transactional')
   if (header.compression === 'none') {
     const records = new RecordIndex(header, joinTemporarily(batch).subarray(batchHeaderBytes))
     while (!records.step());
   }
   return header
+}
+
+/** Clears the transactional flag of a validated batch, and renews its CRC. Only the header is copied. */
+export function withoutTransactionalFlag(batch: Chunks): Chunks {
+  const cleared = stampBatch(batch, 0, -1)
+  const view = viewOf(cleared.pieces[0]!)
+  view.setInt16(at.attributes, view.getInt16(at.attributes) & ~transactionalFlag)
+  view.setUint32(at.crc, crc32c(sliceChunks(cleared, batchCrcFrom)))
+  return cleared
 }
 
 let joinBuffer: Uint8Array | undefined
@@ -189,6 +202,7 @@ function checkBatch(
   bytes: Chunks | Uint8Array,
   header: BatchHeader,
   bytesMax: number,
+  allowedFlags = 0,
 ): BatchHeader {
   if (header.byteLength !== bytes.byteLength) {
     throw corrupt(`${bytes.byteLength} bytes instead of ${header.byteLength}`)
@@ -199,7 +213,7 @@ function checkBatch(
       `it has ${header.byteLength} bytes, and the limit is ${bytesMax}`,
     )
   }
-  if ((header.attributes & ~compressionMask) !== 0) {
+  if ((header.attributes & ~(compressionMask | allowedFlags)) !== 0) {
     const names = attributeNames.filter((_name, bit) => header.attributes & (8 << bit)).join(', ')
     const bits = (header.attributes & 0xffff).toString(16)
     throw corrupt(`attributes 0x${bits} (${names || 'unknown'}) are not supported`)

@@ -39,6 +39,8 @@ export type Need =
   /** The right to use at least one topic in this way. */
   | { readonly on: 'some-topic'; readonly use: 'produce' | 'decide' }
   | { readonly on: 'group'; readonly use: GroupUse; readonly group: string }
+  /** The right to act as the Kafka producer with this `transactional.id`. */
+  | { readonly on: 'transactional-id'; readonly transactionalId: string }
   /** Each of these three stands for consume on a group and on the topic at which it is registered. */
   | { readonly on: 'group-id'; readonly groupId: number }
   | { readonly on: 'lease'; readonly lease: string }
@@ -105,6 +107,7 @@ export function transactNeeds(step: TransactOperation, topicId: number): Need[] 
   const produce = onTopicId('produce', topicId)
   switch (step.kind) {
     case 'close':
+    case 'kafka-release':
       return [{ on: 'cluster', role: 'node' }]
     case 'ask':
       return [onTopicId('ask', topicId)]

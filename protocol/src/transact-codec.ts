@@ -8,6 +8,7 @@
 //                    | (4 | 5 | 6):uint8 id | 7:uint8 number:uint64 | 8:uint8  ; ask, release, drop; cancel; close
 //                    | 9:uint8 due:uint64                                         ; check-delay
 //                    | 10:uint8 due:uint64 timer:string operation                 ; a delayed hold or half; '' is no name
+//                    | 11:uint8 id partition(home)                                ; kafka-release, between nodes
 //   part             = id part:uint8 parts:uint8 length:uint32                      ; id: 16 bytes
 //   partition        = topic-id:uint64 partition:uint32
 //   owner            = producer-group:string sender:string count:uint16 *key-hash:uint32
@@ -46,6 +47,7 @@ const kinds = [
   'close',
   'check-delay',
   'delayed',
+  'kafka-release',
 ] as const
 const verdicts = [
   undefined,
@@ -88,6 +90,7 @@ function writeOperation(fields: FieldWriter, operation: TransactOperation): void
   if ('id' in operation) fields.hex128(operation.id)
   if (operation.kind === 'cancel') fields.uint64(operation.number)
   else if (operation.kind === 'check-delay') fields.uint64(operation.dueMs)
+  else if (operation.kind === 'kafka-release') writePartitionName(fields, operation.home)
   else if (operation.kind === 'commit') writeCommit(fields, operation)
   else if ('part' in operation) {
     fields.uint8(operation.part)
@@ -141,6 +144,7 @@ function readOperation(fields: FieldReader, batches: ChunkCursor): TransactOpera
   }
   if (kind === 'cancel') return { kind, number: fields.uint64() }
   const id = fields.hex128()
+  if (kind === 'kafka-release') return { kind, id, home: readPartitionName(fields) }
   if (kind === 'commit') {
     const others = fields.list(readPartitionName, heldLimits.partitions)
     const ack = fields.uint8() === 0 ? undefined : readAck(fields)

@@ -91,6 +91,11 @@ export type TransactOperation =
    */
   | { readonly kind: 'release' | 'drop'; readonly id: string }
   /**
+   * Works like `release` for a Kafka transaction. The participant logs the commit even if it holds no batch. Only
+   * nodes send it, and only in a cluster that has `kafkaLevel`.
+   */
+  | { readonly kind: 'kafka-release'; readonly id: string; readonly home: PartitionName }
+  /**
    * Cancels a delayed record. The verdict is `aborted`, or `unknown` if the record is already visible or is not
    * found.
    */

@@ -38,9 +38,12 @@ export function define(acl: CliCommand): void {
     .argument('<user>', 'the name of the user')
     .argument(
       '<right>',
-      'produce, consume, manage, describe, publish, subscribe or backup, or a role such as monitor',
+      'produce, consume, manage, describe, transactional-id, publish, subscribe or backup, or a role such as monitor',
     )
-    .argument('[resource...]', 'the topic or subject, or the word group and the name of a group')
+    .argument(
+      '[resource...]',
+      'the topic, transactional id or subject, or the word group and the name of a group',
+    )
     .clientOptions()
     .description(
       'show the grant that gives a user a right, or the command that would; exits with 1 if the right is missing',

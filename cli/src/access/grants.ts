@@ -21,7 +21,10 @@ import { printable } from '../common/text.ts'
 
 /** The rights that are granted on a named topic, group or subject. */
 type NamedRight = Exclude<GrantRight, 'backup'>
-type Attribute = Exclude<NamedRight, 'manage-group'> | 'manageGroup'
+/** The names under which the flags with a dash appear among the parsed options. */
+const attributes = { 'manage-group': 'manageGroup', 'transactional-id': 'transactionalId' } as const
+type Dashed = keyof typeof attributes
+type Attribute = Exclude<NamedRight, Dashed> | (typeof attributes)[Dashed]
 export type RightsOptions = { readonly [Name in Attribute]?: readonly string[] } & {
   readonly role?: string
   readonly backup?: boolean
@@ -41,6 +44,7 @@ const flags: Readonly<Record<NamedRight, readonly [value: string, description: s
   manage: ['topic', 'create, alter and remove a topic'],
   group: ['group', "consume as a member of a group; also takes a prefix such as 'app-*'"],
   'manage-group': ['group', 'reset, pause and remove a group, and replay its dead letters'],
+  'transactional-id': ['id', "use a Kafka transactional.id; also takes a prefix such as 'app-*'"],
   publish: ['subject', 'publish on a core NATS subject, or on all that match a pattern'],
   subscribe: ['subject', 'subscribe to a core NATS subject, or within a pattern'],
 }
@@ -59,10 +63,14 @@ export function rightsOptions(command: CliCommand): CliCommand {
   )
 }
 
+function isDashed(right: GrantRight): right is Dashed {
+  return right in attributes
+}
+
 export function rightsOf(options: RightsOptions): Rights {
   const grants = grantRights.flatMap((right): Grant[] => {
     if (right === 'backup') return options.backup ? [backupGrant] : []
-    const values = options[right === 'manage-group' ? 'manageGroup' : right]
+    const values = options[isDashed(right) ? attributes[right] : right]
     return [...new Set(values)].map((on): Grant => ({ right, on }))
   })
   for (const grant of grants) {

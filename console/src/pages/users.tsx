@@ -247,6 +247,7 @@ const questions = [
   ['group', 'consume as the group', ['consume', 'group']],
   ['describe-group', 'see the group', ['describe', 'group']],
   ['manage-group', 'manage the group', ['manage', 'group']],
+  ['transactional-id', 'use the Kafka transactional id', ['transactional-id']],
   ['publish', 'publish on the subject', ['publish']],
   ['subscribe', 'subscribe to the subject', ['subscribe']],
   ['backup', 'take backups', ['backup']],

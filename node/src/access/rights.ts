@@ -34,6 +34,7 @@ const sources: Readonly<Record<NamedRight, { grants: Grants; role: RoleName }>> 
   'describe-group': { grants: ['group', 'manage-group'], role: 'monitor' },
   group: { grants: ['group'], role: 'admin' },
   'manage-group': { grants: ['manage-group'], role: 'operator' },
+  'transactional-id': { grants: ['transactional-id'], role: 'admin' },
   publish: { grants: ['publish'], role: 'admin' },
   subscribe: { grants: ['subscribe'], role: 'admin' },
   backup: { grants: ['backup'], role: 'admin' },
@@ -71,7 +72,7 @@ export function hasRole({ role }: Pick<User, 'role'>, needed: RoleName): boolean
 /** Returns true if everything that `wanted` names or matches lies inside the grant. */
 export function covers({ right, on }: Grant, wanted: string): boolean {
   if (right === 'publish' || right === 'subscribe') return patternCovers(on, wanted)
-  if (isGroupRight(right))
+  if (isOnFreeName(right))
     return on.endsWith('*') ? wanted.startsWith(on.slice(0, -1)) : on === wanted
   // Internal topics, such as dead-letter queues, follow the rights on their group.
   if (wanted.startsWith('$')) return false
@@ -99,9 +100,10 @@ export function grantProblem({ right, on }: Grant): string | undefined {
     if (/^\$Q(\.|$)/.test(on)) return refusal('a core subject; grant rights on topics instead')
     return validPattern(on) ? undefined : refusal('a subject or a pattern of subjects')
   }
-  if (isGroupRight(right)) {
+  if (isOnFreeName(right)) {
     const isValid = on === '*' || validKafkaGroupName(on.replace(/\*$/, ''))
-    return isValid ? undefined : refusal('a group name, or a prefix that ends in *')
+    const name = right === 'transactional-id' ? 'a transactional id' : 'a group name'
+    return isValid ? undefined : refusal(`${name}, or a prefix that ends in *`)
   }
   const isValid = isTopicPrefix(on) ? validTopicName(on.slice(0, -1)) : validTopicPattern(on)
   return isValid ? undefined : refusal('a topic name, a pattern, or a prefix that ends in *')
@@ -113,6 +115,7 @@ export function permissionText(permission: Permission): string {
   const { right, on } = permission
   if (right === 'publish' || right === 'subscribe') return `${right} on subject ${on}`
   if (right === 'backup') return 'the right to take backups'
+  if (right === 'transactional-id') return `the right to use transactional id ${on}`
   if (right === 'group') return `consume on group ${on}`
   return right.endsWith('-group')
     ? `${right.slice(0, -'-group'.length)} on group ${on}`
@@ -146,8 +149,9 @@ export function grantFlag({ right, on }: Grant): string {
   return right === 'backup' ? '--backup' : `--${right} ${shellWord(on)}`
 }
 
-function isGroupRight(right: GrantRight): boolean {
-  return right === 'group' || right === 'manage-group'
+/** Returns true for the rights on names that may have any characters, and that patterns therefore do not match. */
+function isOnFreeName(right: GrantRight): boolean {
+  return right === 'group' || right === 'manage-group' || right === 'transactional-id'
 }
 
 /** `app-*` is a prefix. In `app.*`, the star is a whole token, which makes it a pattern. */

@@ -36,6 +36,7 @@ import { kafkaListOffsetsModule } from './kafka/list-offsets.ts'
 import { kafkaMetadataModule } from './kafka/metadata.ts'
 import { kafkaProduceModule } from './kafka/produce.ts'
 import { kafkaTopicsModule } from './kafka/topics.ts'
+import { kafkaTransactionsModule } from './kafka/transactions.ts'
 import { browseModule } from './records/browse.ts'
 import { cancelModule } from './records/cancel.ts'
 import { delayedModule } from './records/delayed.ts'
@@ -73,6 +74,7 @@ const modules = [
   kafkaMetadataModule,
   kafkaProduceModule,
   kafkaTopicsModule,
+  kafkaTransactionsModule,
   membersModule,
   membershipModule,
   overviewModule,

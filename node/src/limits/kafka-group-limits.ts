@@ -1,4 +1,4 @@
-// The limits of the coordinator of Kafka groups. They are part of the table in limits.ts.
+// The limits of the coordinator of Kafka groups, and of Kafka transactions. They are part of the table in limits.ts.
 
 const kib = 1024
 const mib = 1024 * kib
@@ -65,5 +65,64 @@ export const kafkaGroupLimitTable = {
     unit: 'ms',
     error: 'none',
     about: 'How long a Kafka group without offsets is kept after its last member has left.',
+  },
+  kafkaTransactionalIdsMax: {
+    value: 100_000,
+    unit: 'count',
+    error: 'none',
+    about: 'Transactional ids of Kafka producers. Further ones get `POLICY_VIOLATION`.',
+  },
+  kafkaTransactionalIdIdleMs: {
+    value: 604_800_000,
+    unit: 'ms',
+    error: 'none',
+    about: 'How long the coordinator remembers a transactional id that is not used.',
+  },
+  kafkaTransactionBytesMax: {
+    value: 64 * mib,
+    unit: 'bytes',
+    error: 'none',
+    about:
+      'Total size of all transactional ids, with the lists of partitions and the offsets of their ' +
+      'open transactions. A request that needs more gets `POLICY_VIOLATION`.',
+  },
+  kafkaPendingOffsetBytesMax: {
+    value: 480 * kib,
+    unit: 'bytes',
+    error: 'none',
+    about: 'Size of the offsets in one Kafka transaction. More gets `INVALID_COMMIT_OFFSET_SIZE`.',
+    replicated: true,
+  },
+  kafkaHeldBatchesMax: {
+    value: 200_000,
+    unit: 'count',
+    error: 'none',
+    about:
+      'Batches that Kafka transactions hold in one partition. Further ones get `POLICY_VIOLATION`.',
+  },
+  kafkaReleaseWaitMs: {
+    value: 5000,
+    unit: 'ms',
+    error: 'none',
+    about:
+      'How long the response to the commit of a Kafka transaction waits for its records to ' +
+      'become readable.',
+  },
+  kafkaUnreleasedCommitsMax: {
+    value: 16,
+    unit: 'count',
+    error: 'none',
+    about:
+      'Commits of one transactional id whose records are not all readable yet. The next commit ' +
+      'gets `COORDINATOR_LOAD_IN_PROGRESS`, and the client retries it.',
+    replicated: true,
+  },
+  kafkaBarrierWaitMs: {
+    value: 20_000,
+    unit: 'ms',
+    error: 'none',
+    about:
+      'How long a `read_uncommitted` query for the end of a compacted partition waits for the ' +
+      'Kafka transactions that are held there. It then gets `LEADER_NOT_AVAILABLE`.',
   },
 } as const

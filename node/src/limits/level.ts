@@ -38,6 +38,8 @@ import { firstLevel } from '@quorate/protocol/private'
  *   store the offset below which a client has deleted the records. Record batches may be compressed with snappy or
  *   lz4, and be as large as `maxStoredBatchBytes`. Requests between nodes mirror and administer the offsets of Kafka
  *   groups, and wait for the leaders of a new topic.
+ *   Kafka transactions add changes to compound entries, rows to the section of holds, a section for the transactional
+ *   ids in `$kafka`, the operation `kafka-release` and a lookup between nodes, and the grant `transactional-id`.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

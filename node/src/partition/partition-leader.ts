@@ -114,7 +114,7 @@ export class PartitionLeader implements LeaderContext {
     this.held = new HeldService(this, shared.held, this.delivery.writer, event)
     const checks = new CheckService(this.held, shared.checks, event)
     const cut = new CutService(this, shared.pause.leaders, (done) => this.#positions.confirm(done))
-    this.#coordinator = new CoordinatorService(this, shared.kafka, shared.metadata, event)
+    this.#coordinator = new CoordinatorService(this, this.held, shared, event)
     this.#services = [
       this.#writes,
       this.#fetches,

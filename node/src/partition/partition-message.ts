@@ -14,6 +14,7 @@ import type { Caller } from '../api/caller.ts'
 import type { RecoveredMessage, ReplicaMessage } from '../replication/replica-message.ts'
 import type { HealthMessage } from '../replication/shard-health.ts'
 import type { ShardId } from '../storage/log/log-entry.ts'
+import type { OpenKafkaTransaction } from './held/kafka-rules.ts'
 import type { ScheduleAuthor } from './held/schedule-changes.ts'
 import type { LeaderAddress } from './leader/leader-service.ts'
 import type { LogBrowser } from './leader/log-browser.ts'
@@ -29,6 +30,8 @@ export interface WriteCommand {
   readonly bundle?: Bundle
   /** Set for a bundle that has named records, because they may change schedules. */
   readonly author?: ScheduleAuthor | undefined
+  /** Set for a batch of a Kafka transaction, which is held until that transaction commits. */
+  readonly transaction?: OpenKafkaTransaction | undefined
   readonly caller?: Caller
   /**
    * True if the sender applies its own backpressure (handlers/kafka/write-window.ts). The partition then accepts the

@@ -13,6 +13,8 @@ import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { RetentionPins } from './delivery/retention-pins.ts'
 import { admitBundle } from './held/bundle-admission.ts'
 import { CompoundDraft } from './held/compound-draft.ts'
+import type { HeldService } from './held/held-service.ts'
+import { type OpenKafkaTransaction, unlessHeldAlready } from './held/kafka-rules.ts'
 import { overdueSchedulesOf } from './held/schedule-rules.ts'
 import type { Senders } from './inspection/senders.ts'
 import type { LeaderAddress, LeaderContext, LeaderService } from './leader/leader-service.ts'
@@ -38,14 +40,21 @@ const uncommittedItemsMax = 1024
 
 const itemsOf = ({ bundle }: WriteCommand): number => bundle?.records.length ?? 1
 
+type WriteLeadership = LeaderContext & { readonly held: Pick<HeldService, 'holdForKafka'> }
+
 export class WriteService implements LeaderService {
-  readonly #leadership: LeaderContext
+  readonly #leadership: WriteLeadership
   readonly #queue: WriteQueue
   readonly #pins: RetentionPins
   readonly #senders: Senders
   readonly #event: TellEvent
 
-  constructor(leadership: LeaderContext, pins: RetentionPins, senders: Senders, event: TellEvent) {
+  constructor(
+    leadership: WriteLeadership,
+    pins: RetentionPins,
+    senders: Senders,
+    event: TellEvent,
+  ) {
     this.#event = event
     this.#pins = pins
     this.#senders = senders
@@ -111,6 +120,8 @@ export class WriteService implements LeaderService {
     if (refusal !== undefined) this.#queue.refuse(write, 'QUORATE_OVERLOADED', undefined, refusal)
     else if (write.bundle !== undefined && decision.kind !== 'refused') {
       this.#admitBundle(write, write.bundle, decision, new CompoundDraft(run, admission))
+    } else if (write.transaction !== undefined && decision.kind !== 'refused') {
+      this.#hold(write, write.transaction, new CompoundDraft(run, admission))
     } else if (decision.kind === 'append') {
       const { baseOffset } = decision
       const payload = stampBatch(batch, baseOffset, host.term)
@@ -130,6 +141,21 @@ export class WriteService implements LeaderService {
       probe.reached('partition.duplicate-answered')
       this.#queue.succeed(write, decision.offset)
     }
+  }
+
+  /** Holds a batch of a Kafka transaction, or answers a duplicate. Its sequence number must not have been refused. */
+  #hold(write: WriteCommand, open: OpenKafkaTransaction, draft: CompoundDraft): void {
+    const { host, held } = this.#leadership
+    const verdict = draft.part(producers).judge(write.header, draft.logTimeMs)
+    const index = verdict.kind === 'duplicate' ? verdict.index : draft.index
+    const result =
+      verdict.kind === 'duplicate'
+        ? (unlessHeldAlready(open, index, draft) ?? verdict.offset)
+        : held.holdForKafka(open, write.batch, draft)
+    if (typeof result !== 'number')
+      this.#queue.refuse(write, result.error, undefined, result.detail)
+    else if (index > host.applied) this.#queue.await(index, write, result)
+    else this.#queue.succeed(write, result)
   }
 
   #admitBundle(

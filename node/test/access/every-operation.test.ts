@@ -162,6 +162,9 @@ const steps: Record<TransactOperation['kind'], Cases> = {
     ),
   ],
   close: [transacts(['node'], () => ({ kind: 'close' }))],
+  'kafka-release': [
+    transacts(['node'], () => ({ kind: 'kafka-release', id: rig.newId(), home: home() })),
+  ],
 }
 
 const decides = (verb: Verb, body: object = {}): Cases => [

@@ -18,6 +18,7 @@ const sources: Record<string, readonly [grants: string[], role: string]> = {
   describe: [['produce', 'consume', 'manage'], 'metrics'],
   backup: [['backup'], 'operator'],
   group: [['group'], 'operator'],
+  'transactional-id': [['transactional-id'], 'operator'],
   'manage-group': [['manage-group'], 'monitor'],
   'describe-group': [['group', 'manage-group'], 'metrics'],
 }
@@ -35,6 +36,7 @@ export function nearMisses(need: string): string[] {
   if (on === undefined) return [roleBelow[need]!, ...everyGrant]
   const [grants, role] = sources[right!]!
   if (right === 'backup') return [role, ...everyGrant]
+  if (right === 'transactional-id') return [role, `group ${on}`, `produce ${on}`, `${right} other`]
   const kinds = right!.endsWith('group')
     ? ['group', 'manage-group']
     : ['produce', 'consume', 'manage']

@@ -18,29 +18,6 @@ function start(topicOptions: object = {}) {
   return { cluster, native, kafka: new KafkaTestClient(cluster) }
 }
 
-test('each request of a transactional producer is refused, and nothing is stored', () => {
-  const { kafka } = start()
-  const transactionalId = 'payments'
-  const errorMessage = expect.stringContaining('transactional.id')
-  const found = kafka.request('FindCoordinator', { keyType: 1, coordinatorKeys: [transactionalId] })
-  expect(found.coordinators).toMatchObject([
-    { errorCode: errors.CLUSTER_AUTHORIZATION_FAILED, errorMessage },
-  ])
-  const producer = kafka.request('InitProducerId', { transactionalId, transactionTimeoutMs: 1000 })
-  expect(producer.errorCode).toBe(errors.UNSUPPORTED_VERSION)
-  const topicData = [{ name: 't', partitionData: [{ index: 0, records: batch() }] }]
-  const written = kafka.request('Produce', {
-    transactionalId,
-    acks: -1,
-    timeoutMs: 1000,
-    topicData,
-  })
-  expect(written.responses[0]!.partitionResponses).toMatchObject([
-    { errorCode: errors.UNSUPPORTED_VERSION, errorMessage },
-  ])
-  expect(kafka.offsetAt('t', -1).offset).toBe(0)
-})
-
 test('a Fetch opens no session, and ignores its minimum size, isolation level and leader epoch', () => {
   const { kafka } = start()
   kafka.produce('t', batch())

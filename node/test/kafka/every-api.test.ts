@@ -7,6 +7,7 @@ import { adapters } from '../../src/doors/kafka/apis/table.ts'
 import { nearMisses, waysTo } from '../access/needed-rights.ts'
 import { oneRecord, RightsRig } from '../access/rights-rig.ts'
 import { errorIn, TopicsClient } from './topics-rig.ts'
+import { transactionalBatch } from './transactions-rig.ts'
 
 interface Case {
   /** Each is a right and its resource. */
@@ -70,11 +71,24 @@ function managesGroup(run: Case['run']): Case {
   }
 }
 
+/** No producer has this identity, so an allowed request fails without changing anything. */
+const producer = { transactionalId: 'unknown', producerId: 1, producerEpoch: 0 }
+const inTransaction = (needs: string[], run: Case['run']): Case => ({
+  needs: ['transactional-id unknown', ...needs],
+  run,
+  allowed: 'INVALID_PRODUCER_ID_MAPPING',
+})
+
 const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
   Produce: [
     reads(['produce orders'], (by) => {
       const topicData = [{ name: 'orders', partitionData: [{ index: 0, records: oneRecord }] }]
       return by.request('Produce', { acks: -1, timeoutMs: 1000, topicData })
+    }),
+    inTransaction(['produce orders'], (by) => {
+      const records = transactionalBatch(producer, 0, ['a'])
+      const topicData = [{ name: 'orders', partitionData: [{ index: 0, records }] }]
+      return by.request('Produce', { ...producer, acks: -1, timeoutMs: 1000, topicData })
     }),
   ],
   InitProducerId: [
@@ -83,7 +97,32 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
       run: (by) => by.request('InitProducerId', { transactionTimeoutMs: 0 }),
       refusal: 'CLUSTER_AUTHORIZATION_FAILED',
     },
+    {
+      needs: ['transactional-id payments', 'produce anything'],
+      run: (by) =>
+        by.request('InitProducerId', { transactionalId: 'payments', transactionTimeoutMs: 1000 }),
+      refusal: 'CLUSTER_AUTHORIZATION_FAILED',
+    },
   ],
+  AddPartitionsToTxn: [
+    inTransaction(['produce orders'], (by) =>
+      by.request('AddPartitionsToTxn', {
+        ...producer,
+        topics: [{ name: 'orders', partitions: [0] }],
+      }),
+    ),
+  ],
+  AddOffsetsToTxn: [
+    inTransaction(['group readers'], (by) =>
+      by.request('AddOffsetsToTxn', { ...producer, groupId }),
+    ),
+  ],
+  TxnOffsetCommit: [
+    inTransaction(['group readers', 'consume orders'], (by) =>
+      by.request('TxnOffsetCommit', { ...producer, groupId, topics }),
+    ),
+  ],
+  EndTxn: [inTransaction([], (by) => by.request('EndTxn', { ...producer, committed: true }))],
   Fetch: [
     reads(['consume orders'], (by) => by.fetchAt({ topic: 'orders' })),
     reads(['consume orders'], (by) => by.fetchAt({ topicId })),
@@ -186,8 +225,9 @@ test.each(Object.keys(adapters) as AdaptedApi[])(
       const besides = (need: string) =>
         needs.filter((other) => other !== need).map((other) => waysTo(other)[0]!)
       for (const need of needs) {
-        const error =
-          refusal ?? `${need.includes('group') ? 'GROUP' : 'TOPIC'}_AUTHORIZATION_FAILED`
+        const error = need.startsWith('transactional-id')
+          ? 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
+          : (refusal ?? `${need.includes('group') ? 'GROUP' : 'TOPIC'}_AUTHORIZATION_FAILED`)
         for (const rights of [
           ...(need === needs[0] ? [[]] : []),
           [...besides(need), ...nearMisses(need)],

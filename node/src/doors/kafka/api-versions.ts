@@ -7,11 +7,7 @@ import { type ApiName, apiNames, type KafkaResponse, messages } from './wire/mes
  * The names of the APIs that Kafka's clients use but quorate does not serve, by API key. Logs and metrics show them.
  */
 export const unservedApis: Readonly<Record<number, string>> = {
-  24: 'AddPartitionsToTxn',
-  25: 'AddOffsetsToTxn',
-  26: 'EndTxn',
   27: 'WriteTxnMarkers',
-  28: 'TxnOffsetCommit',
   29: 'DescribeAcls',
   30: 'CreateAcls',
   31: 'DeleteAcls',

@@ -112,6 +112,11 @@ function lackOf(context: Authorizing, caller: Caller, need: Need): Lack | undefi
     }
     case 'group':
       return unlessHeld(context, caller, groupPermission(need.use, need.group))
+    case 'transactional-id': {
+      // An id can have 32 KiB until its handler has refused it, and the audit log names it.
+      const on = need.transactionalId.slice(0, 256)
+      return unlessHeld(context, caller, { right: 'transactional-id', on })
+    }
     case 'group-id':
       return lackAsMember(context, caller, need.groupId, 'QUORATE_UNKNOWN_GROUP')
     case 'lease':

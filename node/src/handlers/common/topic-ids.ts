@@ -47,8 +47,12 @@ export class TopicIds {
 
   /** Returns the internal id, or undefined if the id cannot belong to this cluster or names the hidden topic. */
   fromClient(topicId: number): number | undefined {
+    return topicIndexOf(topicId) === this.#hiddenId() ? undefined : this.fromNode(topicId)
+  }
+
+  /** Works like `fromClient` for a node's own request, which may name the hidden topic. */
+  fromNode(topicId: number): number | undefined {
     const index = topicIndexOf(topicId)
-    if (index === this.#hiddenId()) return undefined
     return index >= 0 && this.toClient(index) === topicId ? index : undefined
   }
 

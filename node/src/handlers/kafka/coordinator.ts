@@ -11,6 +11,7 @@ import type {
   CoordinatorWork,
 } from '../../partition/kafka/coordinator-service.ts'
 import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
+import type { TransactionDirectory } from '../../partition/kafka/transaction-directory.ts'
 import type { Needs } from '../common/context.ts'
 
 const electionPollMs = 20
@@ -43,15 +44,18 @@ export function localCoordinator({ kafka }: Needs<'kafka'>): CoordinatorService 
 }
 
 /**
- * Reads or changes groups linearizably, and returns the result once it is durable. `work` runs in the partition's
+ * Reads or changes groups and transactions linearizably, and returns the result once it is durable. `work` runs in the partition's
  * actor and must not throw. The task throws QUORATE_NOT_LEADER or QUORATE_OVERLOADED.
  */
 export function askCoordinator<Reply>(
   context: Needs<'kafka'>,
-  work: (groups: GroupDirectory) => Reply,
+  work: (groups: GroupDirectory, transactions: TransactionDirectory) => Reply,
 ): Task<Reply> {
   return resultOf((resume) =>
-    localCoordinator(context).ask((groups, answer) => answer(work(groups)), resume),
+    localCoordinator(context).ask(
+      (groups, answer, transactions) => answer(work(groups, transactions)),
+      resume,
+    ),
   )
 }
 

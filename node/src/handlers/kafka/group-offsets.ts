@@ -4,6 +4,7 @@
 import { FieldReader, type PartitionName, QuorateError } from '@quorate/protocol'
 import {
   groupBy,
+  type KafkaCommit,
   type KafkaMember,
   type KafkaOutcome,
   type KafkaPartitions,
@@ -13,6 +14,8 @@ import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { sleep, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
+import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
+import type { TransactionDirectory } from '../../partition/kafka/transaction-directory.ts'
 import type { CommittedOffset } from '../../partition/parts/kafka-change.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Authorizing } from '../common/authorize.ts'
@@ -34,10 +37,10 @@ const { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } = kafkaEr
 const topicsPerTurn = 256
 
 /** Authorizes and looks up the partitions of a request, in this node's copy of the metadata. */
-function* resolve<Fields>(
+export function* resolve<Fields>(
   context: Context,
   request: AnyRequest,
-  use: 'describe' | 'consume',
+  use: 'describe' | 'produce' | 'consume',
   topics: KafkaPartitions<Fields>,
 ): Task<KafkaPartitions<Fields & Resolved>> {
   const resolved: KafkaPartitions<Fields & Resolved>[number][] = []
@@ -66,10 +69,34 @@ function withoutError<Fields extends KafkaOutcome>(topics: KafkaPartitions<Field
   )
 }
 
-function* handleCommit(
+/** What the coordinator does with the offsets of a commit. Both functions return a Kafka error code. */
+interface OffsetStore {
+  /** Checks the sender, and stores nothing. */
+  admit(groups: GroupDirectory): number
+  store(
+    offsets: readonly CommittedOffset[],
+    groups: GroupDirectory,
+    transactions: TransactionDirectory,
+  ): number
+}
+
+function handleCommit(
   context: Context,
   request: ApiRequest<'kafka-commit-offsets'>,
 ): ReplyTask<'kafka-commit-offsets'> {
+  const { group, body } = request
+  return commitOffsets(context, request, {
+    admit: (groups) => groups.admitCommit(group, body),
+    store: (offsets, groups) => groups.commit(group, body, offsets),
+  })
+}
+
+/** Serves OffsetCommit and TxnOffsetCommit. It registers the group for the topics if necessary. */
+export function* commitOffsets(
+  context: Context,
+  request: AnyRequest & { readonly body: KafkaCommit },
+  { admit, store }: OffsetStore,
+): Task<KafkaPartitions<KafkaOutcome>> {
   const { group, body } = request
   const isRegistered = ({ name }: { readonly name: string }): boolean =>
     context.metadata().groupOf(group, findKafkaTopic(context, { name })?.id ?? 0)?.protocol ===
@@ -93,15 +120,15 @@ function* handleCommit(
     metadata: each.committedMetadata ?? '',
   }))
   // Check the sender's membership before registering the group, so that a stale member cannot cause a registration.
-  let errorCode = isFirst
-    ? yield* askCoordinator(context, (groups) => groups.admitCommit(group, body))
-    : NONE
+  let errorCode = isFirst ? yield* askCoordinator(context, admit) : NONE
   if (errorCode === NONE) {
     if (isFirst) yield* whileCoordinating(context, register(context, group, offsets))
     // Drop the commit if the client has disconnected meanwhile. It could overwrite newer offsets that the client has
     // committed on another connection.
     if (request.caller.closed) throw new QuorateError('QUORATE_TIMEOUT')
-    errorCode = yield* askCoordinator(context, (groups) => groups.commit(group, body, offsets))
+    errorCode = yield* askCoordinator(context, (groups, transactions) =>
+      store(offsets, groups, transactions),
+    )
   }
   for (const each of withoutError(topics)) each.errorCode = errorCode
   return topics
@@ -120,31 +147,36 @@ function* handleFetch(
   const { group, body } = request
   // Stale metadata could hide the offsets of a new topic, or return those of a deleted topic with the same name.
   yield* whileCoordinating(context, synchronize(context))
-  const asked = body && (yield* resolve(context, request, 'describe', body))
+  const asked = body.topics && (yield* resolve(context, request, 'describe', body.topics))
+  let unstable = new Map<string, PartitionName>()
   const found: readonly FoundOffset[] =
     protocolOf(context, group) === 'native'
       ? yield* whileCoordinating(context, nativeOffsets(context, group))
-      : yield* askCoordinator(context, (groups) =>
-          asked
+      : yield* askCoordinator(context, (groups, transactions) => {
+          if (body.requireStable) unstable = transactions.unstable(group)
+          return asked
             ? withoutError(asked).flatMap((each) => groups.offsetAt(group, each) ?? [])
-            : groups.offsetsOf(group),
-        )
-  const byKey = new Map(found.map((each) => [shardKey(each), each]))
-  return (asked ?? visiblePartitions(context, request, found)).map(({ name, partitions }) => ({
-    name,
-    partitions: partitions.map((each) => {
-      const { offset = -1, leaderEpoch = -1, metadata = '' } = byKey.get(shardKey(each)) ?? {}
-      // As in Kafka, a partition that does not exist simply has no offset.
-      const errorCode = each.errorCode === UNKNOWN_TOPIC_OR_PARTITION ? NONE : each.errorCode
-      return {
-        partitionIndex: each.partition,
-        committedOffset: offset,
-        committedLeaderEpoch: leaderEpoch,
-        metadata,
-        errorCode,
-      }
+            : groups.offsetsOf(group)
+        })
+  const byKey = new Map<string, FoundOffset>(found.map((each) => [shardKey(each), each]))
+  for (const [key, partition] of unstable) byKey.set(key, partition)
+  return (asked ?? visiblePartitions(context, request, [...byKey.values()])).map(
+    ({ name, partitions }) => ({
+      name,
+      partitions: partitions.map((each) => {
+        const { offset = -1, leaderEpoch = -1, metadata = '' } = byKey.get(shardKey(each)) ?? {}
+        // As in Kafka, a partition that does not exist simply has no offset.
+        const errorCode = each.errorCode === UNKNOWN_TOPIC_OR_PARTITION ? NONE : each.errorCode
+        return {
+          partitionIndex: each.partition,
+          committedOffset: offset,
+          committedLeaderEpoch: leaderEpoch,
+          metadata,
+          errorCode: unstable.has(shardKey(each)) ? kafkaErrors.UNSTABLE_OFFSET_COMMIT : errorCode,
+        }
+      }),
     }),
-  }))
+  )
 }
 
 /** Groups partitions by topic, and leaves out the topics that are deleted or that the caller may not describe. */

@@ -10,7 +10,7 @@ import { all, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LogBrowser, StoredBatch } from '../../partition/leader/log-browser.ts'
 import type { Steps } from '../../text/steps.ts'
-import { handlerModule, type ReplyTask } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import {
   confirmedEnd,
   confirmedPosition,
@@ -20,7 +20,9 @@ import {
   type PartitionsContext,
   readBatches,
 } from './partitions.ts'
+import { passBarrier } from './transaction-barrier.ts'
 
+type Context = PartitionsContext & Needs<'held'>
 type Request = ApiRequest<'kafka-list-offsets'>
 
 /** How far a producer's clock may be ahead of the cluster's without a search missing its records. */
@@ -34,16 +36,13 @@ const found = (offset: number, timestamp = -1): KafkaFoundOffset => ({
 })
 const failed = (errorCode: number): KafkaFoundOffset => ({ errorCode, offset: -1 })
 
-function* handleListOffsets(
-  context: PartitionsContext,
-  request: Request,
-): ReplyTask<'kafka-list-offsets'> {
+function* handleListOffsets(context: Context, request: Request): ReplyTask<'kafka-list-offsets'> {
   const partitions = yield* context.shares.paced(
     request.caller,
     locate(context, request, 'describe', request.body),
   )
   const results = yield* all(
-    request.body.map(({ at }, index) => positionOf(partitions[index]!, at)),
+    request.body.map((query, index) => positionOf(context, request, partitions[index]!, query)),
   )
   // The walks run one after another, so that a request holds the batches of only one read.
   for (const [index, { at }] of request.body.entries()) {
@@ -61,8 +60,10 @@ function* handleListOffsets(
 
 /** Resolves a query to an offset. For a timestamp, that is only the offset at which `walk` starts to search. */
 function* positionOf(
+  context: Context,
+  { caller }: Request,
   local: LocalPartition | number,
-  at: KafkaOffsetQuery['at'],
+  { at, awaitsTransactions }: KafkaOffsetQuery,
 ): Task<KafkaFoundOffset> {
   if (typeof local === 'number') return failed(local)
   if (at === 'next') {
@@ -71,6 +72,10 @@ function* positionOf(
   }
   // Later versions of ListOffsets have further special values.
   if (at < -2) return failed(kafkaErrors.UNSUPPORTED_VERSION)
+  if (at === -1 && awaitsTransactions) {
+    const errorCode = yield* passBarrier(context, caller, local)
+    if (errorCode !== kafkaErrors.NONE) return failed(errorCode)
+  }
   const timeMs = Math.max(0, at - clockLeadMs)
   const answer = yield* confirmedPosition(
     local,

@@ -1,13 +1,26 @@
 // `kafka-produce` validates and appends the record batches of a Kafka producer. It translates each partition's answer
-// into an error code after which a Kafka client can safely retry or give up.
+// into an error code after which a Kafka client can safely retry or give up. `kafka-hold-batches` does the same for a
+// transactional producer, whose batches the partitions hold until the commit.
 
-import { type BatchHeader, type Chunks, QuorateError, type WriteResult } from '@quorate/protocol'
-import { type KafkaWrite, type KafkaWritten, validateKafkaBatch } from '@quorate/protocol/private'
+import {
+  type BatchHeader,
+  type Chunks,
+  QuorateError,
+  readBatchHeader,
+  type WriteResult,
+} from '@quorate/protocol'
+import {
+  type KafkaWrite,
+  type KafkaWritten,
+  validateKafkaBatch,
+  withoutTransactionalFlag,
+} from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { ApiRequest } from '../../api/request.ts'
-import { runTask, type Task, waitFor } from '../../api/task.ts'
+import { runTask, Signal, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
+import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Steps } from '../../text/steps.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { writeRefusal } from '../common/topic-lookup.ts'
@@ -18,30 +31,75 @@ import {
   locate,
   type PartitionsContext,
 } from './partitions.ts'
+import { lookUpTransaction, type TransactionOf } from './transaction-lookup.ts'
 import { WriteWindow } from './write-window.ts'
 
-type Context = PartitionsContext & Needs<'host'>
-type Request = ApiRequest<'kafka-produce'>
+type Context = PartitionsContext & Needs<'host' | 'peers'>
+type Request = ApiRequest<'kafka-produce'> | ApiRequest<'kafka-hold-batches'>
 type WriteAnswer = Pick<WriteResult, 'error' | 'detail' | 'offset'>
 
 const overloaded: WriteAnswer = { error: 'QUORATE_OVERLOADED', offset: -1 }
 /** The write window of each replica, by the replica's actor. */
 const windows = new WeakMap<object, WriteWindow>()
 
-function handleProduce(context: Context, request: Request): undefined {
-  context.shares.begin(request.caller, writeAll(context, request), request.abort)
+/** For each connection, the signal that its latest transactional request has started all its writes. */
+const lastStarted = new WeakMap<Caller, Signal>()
+
+function handleProduce(context: Context, request: ApiRequest<'kafka-produce'>): undefined {
+  context.shares.begin(request.caller, locateAndWrite(context, request), request.abort)
+}
+
+function* locateAndWrite(context: Context, request: ApiRequest<'kafka-produce'>): Steps {
+  const partitions = yield* locate(context, request, 'produce', request.body)
+  yield* writeAll(context, request, request.body, partitions)
+}
+
+function handleHoldBatches(context: Context, request: ApiRequest<'kafka-hold-batches'>): undefined {
+  runTask({ host: context.host, failed: request.abort }, lookUpAndWrite(context, request))
+}
+
+/** The lookups of a connection's requests run concurrently, but their writes start in the order of the requests. */
+function* lookUpAndWrite(context: Context, request: ApiRequest<'kafka-hold-batches'>): Task {
+  const { caller } = request
+  const { transactionalId, writes } = request.body
+  const [earlier, started] = [lastStarted.get(caller), new Signal()]
+  lastStarted.set(caller, started)
+  try {
+    const partitions = yield* context.shares.paced(
+      caller,
+      locate(context, request, 'produce', writes),
+    )
+    const shards = partitions.flatMap((local) => (typeof local === 'number' ? [] : shardOf(local)))
+    const transactionOf = yield* lookUpTransaction(context, transactionalId, shards)
+    if (earlier !== undefined) yield* earlier.wait()
+    yield* context.shares.paced(
+      caller,
+      writeAll(context, request, writes, partitions, transactionOf),
+    )
+  } finally {
+    started.fire()
+  }
+}
+
+function shardOf({ topic, partition }: LocalPartition): ShardId {
+  return { topicId: topic.id, partition }
 }
 
 /** Starts the writes in order. Validating a large request takes time, so it may pause between batches. */
-function* writeAll(context: Context, request: Request): Steps {
-  const partitions = yield* locate(context, request, 'produce', request.body)
+function* writeAll(
+  context: Context,
+  request: Request,
+  writes: readonly KafkaWrite[],
+  partitions: readonly (LocalPartition | number)[],
+  transactionOf?: TransactionOf,
+): Steps {
   const scope = { host: context.host, failed: request.abort }
   const results: KafkaWritten[] = new Array(partitions.length)
   let open = partitions.length
   if (open === 0) request.respond(results)
   for (const [index, local] of partitions.entries()) {
     if (index > 0) yield
-    runTask(scope, writeOne(context, request, local, request.body[index]!), (result) => {
+    runTask(scope, writeOne(context, request, local, writes[index]!, transactionOf), (result) => {
       results[index] = result
       open -= 1
       if (open === 0) request.respond(results)
@@ -54,14 +112,15 @@ function* writeOne(
   request: Request,
   local: LocalPartition | number,
   write: KafkaWrite,
+  transactionOf: TransactionOf | undefined,
 ): Task<KafkaWritten> {
-  const header = validated(write.batch)
+  const header = validated(write.batch, transactionOf !== undefined)
   if (header instanceof QuorateError)
     return typeof local === 'number' ? failed(local) : refused(header)
   const own =
     typeof local === 'number'
       ? failed(local)
-      : yield* append(context, request, local, header, write.batch)
+      : yield* append(context, request, local, header, write.batch, transactionOf)
   const result = afterEarlierRefusal(request.caller, write, header, own)
   if (typeof local === 'number' || !outOfSequence.has(result.errorCode)) return result
   // Confirm the leadership with a quorum before reporting a sequence error, because a deposed leader may simply lack
@@ -73,9 +132,9 @@ function* writeOne(
     : { ...result, logStartOffset: start.offset }
 }
 
-function validated(batch: Chunks): BatchHeader | QuorateError {
+function validated(batch: Chunks, isTransactional: boolean): BatchHeader | QuorateError {
   try {
-    return validateKafkaBatch(batch)
+    return validateKafkaBatch(batch, isTransactional)
   } catch (error) {
     if (error instanceof QuorateError) return error
     throw error
@@ -86,11 +145,17 @@ function* append(
   context: Context,
   request: Request,
   local: LocalPartition,
-  header: BatchHeader,
-  batch: Chunks,
+  sentHeader: BatchHeader,
+  sent: Chunks,
+  transactionOf: TransactionOf | undefined,
 ): Task<KafkaWritten> {
   const readOnly = writeRefusal(context, local.topic.id)
   if (readOnly !== undefined) return refused(readOnly)
+  const transaction = transactionOf?.(sentHeader, shardOf(local))
+  if (typeof transaction === 'number') return failed(transaction)
+  // A batch becomes readable only after its commit. With the flag, consumers would expect a control batch after it.
+  const batch = transaction ? withoutTransactionalFlag(sent) : sent
+  const header = transaction ? readBatchHeader(batch) : sentHeader
   const { error, detail, offset } = yield* waitFor<WriteAnswer>((resume) => {
     const { caller } = request
     const isFlowControlled = header.producerId < 0
@@ -99,7 +164,17 @@ function* append(
         answered?.()
         resume(answer)
       }
-      if (!local.replica.send({ type: 'write', header, batch, caller, isFlowControlled, respond }))
+      if (
+        !local.replica.send({
+          type: 'write',
+          header,
+          batch,
+          transaction,
+          caller,
+          isFlowControlled,
+          respond,
+        })
+      )
         respond(overloaded)
     }
     if (!isFlowControlled) start()
@@ -185,4 +260,7 @@ function afterEarlierRefusal(
   return result
 }
 
-export const kafkaProduceModule = handlerModule({ 'kafka-produce': handleProduce })
+export const kafkaProduceModule = handlerModule({
+  'kafka-produce': handleProduce,
+  'kafka-hold-batches': handleHoldBatches,
+})

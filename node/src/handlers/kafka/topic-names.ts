@@ -75,7 +75,7 @@ function hasKafkaName(context: Needs<'cluster' | 'metadata'>, topic: TopicMetada
 export function topicRefusal(
   context: Authorizing,
   request: AnyRequest,
-  use: 'describe' | 'consume' | 'manage',
+  use: 'describe' | 'produce' | 'consume' | 'manage',
   kafkaName: string,
 ): QuorateError | undefined {
   const topic = nativeNameOf(context, kafkaName)

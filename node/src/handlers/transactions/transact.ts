@@ -56,15 +56,16 @@ function handleClock(context: TransactContext, request: ApiRequest<'clock'>): un
 
 function handleTransact(context: TransactContext, request: ApiRequest<'transact'>): undefined {
   const { operations, partition, ...asked } = request.body
-  const topicId = context.cluster.topicIds.fromClient(asked.topicId)
+  // Trust only requests that a node makes on its own behalf. A request that it forwards for a client is checked like
+  // any client request.
+  const isNodesOwn = request.caller.isTrustedPeer && !request.isForwarded
+  const { topicIds } = context.cluster
+  const topicId = isNodesOwn ? topicIds.fromNode(asked.topicId) : topicIds.fromClient(asked.topicId)
   if (topicId === undefined) {
     request.respond({ results: allRefused(operations, 'QUORATE_UNKNOWN_TOPIC') })
     return
   }
   const shard = { topicId, partition }
-  // Trust only requests that a node makes on its own behalf. A request that it forwards for a client is checked like
-  // any client request.
-  const isNodesOwn = request.caller.isTrustedPeer && !request.isForwarded
   const isChecked = context.guard.auditsRights(request.caller)
   const admitted: HeldOperation[] = []
   /** The results that this handler gives itself, without asking the partition. */
@@ -164,7 +165,10 @@ function ofClient(
       'QUORATE_PERMISSION',
       'only nodes can close a topic; delete the topic instead',
     )
-  if (operation.kind === 'ask') return { ...operation, byClient: true }
+  if (operation.kind === 'kafka-release')
+    throw new QuorateError('QUORATE_PERMISSION', 'only nodes can commit a Kafka transaction')
+  if (operation.kind === 'ask' || operation.kind === 'drop')
+    return { kind: operation.kind, id: operation.id, byClient: true }
   if (!('batch' in operation)) return operation
   const refusal = operation.batch.byteLength > 0 ? writeRefusal(context, topicId) : undefined
   if (refusal !== undefined) throw refusal

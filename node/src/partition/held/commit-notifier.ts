@@ -2,11 +2,12 @@
 // readable) the records of each committed transaction, and retries until they have. Each participant has one
 // request in flight at a time, which lists the waiting commits, so it receives them in order. A new leader
 // sends all unreleased commits again.
-import { heldLimits, type TransactResult } from '@quorate/protocol'
+import { heldLimits, type TransactOperation, type TransactResult } from '@quorate/protocol'
 import { required } from '../../observe/invariants.ts'
 import { type ShardId, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
 import type { LeaderContext } from '../leader/leader-service.ts'
 import type { Commit } from '../parts/commits.ts'
+import { transactionalIds } from '../parts/kafka-transactions.ts'
 import type { OtherPartitions } from './node-holds.ts'
 
 interface Participant {
@@ -27,6 +28,8 @@ export class CommitNotifier {
   readonly #unreleased = new Map<string, number>()
   /** The participants that still have to be notified. Invariant: each has at least one transaction in `ids`. */
   readonly #participants = new Map<ShardKey, Participant>()
+  /** The callbacks of `whenReleased`, by transaction. */
+  readonly #watchers = new Map<string, Set<() => void>>()
 
   constructor(
     leadership: LeaderContext,
@@ -40,6 +43,20 @@ export class CommitNotifier {
 
   has(id: string): boolean {
     return this.#unreleased.has(id)
+  }
+
+  /** Calls `done` when all participants have released a commit, or when the leadership ends. The result cancels that. */
+  whenReleased(id: string, done: () => void): () => void {
+    const watchers = this.#watchers.get(id) ?? new Set()
+    if (this.has(id)) this.#watchers.set(id, watchers.add(done))
+    else done()
+    return () => void watchers.delete(done)
+  }
+
+  #endWatching(id: string): void {
+    const watchers = this.#watchers.get(id) ?? []
+    this.#watchers.delete(id)
+    for (const done of watchers) done()
   }
 
   /** Queues a commit for its participants. The commit's log entry must already be committed. */
@@ -64,9 +81,14 @@ export class CommitNotifier {
       return
     }
     participant.notBeforeMs = Number.POSITIVE_INFINITY
+    const isOfKafka = leadership.machine.part(transactionalIds).isUsed
+    const home = leadership.host.shard
     const releases = participant.ids
       .slice(0, heldLimits.operations)
-      .map((id) => ({ kind: 'release', id }) as const)
+      .map(
+        (id): TransactOperation =>
+          isOfKafka ? { kind: 'kafka-release', id, home } : { kind: 'release', id },
+      )
     this.#others.transact(participant.shard, releases, (results) => {
       leadership.runLater(() => this.#answered(participant, results))
     })
@@ -82,6 +104,7 @@ export class CommitNotifier {
       else if (this.#wasLast(id)) released.push(id)
     }
     this.#released(released)
+    for (const id of released) this.#endWatching(id)
     participant.ids = again.concat(participant.ids.slice(results.length))
     participant.pauseMs =
       again.length === 0 ? 0 : Math.min(2 * participant.pauseMs + pauseMsMin, pauseMsMax)
@@ -99,6 +122,7 @@ export class CommitNotifier {
 
   close(): void {
     this.#participants.clear()
+    for (const id of this.#watchers.keys()) this.#endWatching(id)
   }
 }
 

@@ -156,7 +156,7 @@ function placeIn(
   draft: Pick<CompoundDraft, 'part'>,
   { id, number }: HeldName,
 ): BatchPlace | undefined {
-  return id === '' ? draft.part(delays).get(number) : draft.part(holds).get(id)?.places[number]
+  return id === '' ? draft.part(delays).get(number) : draft.part(holds).placeAt(id, number)
 }
 
 /** Appends held batches again before retention reaches them, so that the log can shrink. */

@@ -28,6 +28,12 @@ import { Carrier, CopyQueue, DiskAllowance, readHeld, roundBatches } from './cop
 import { DueRecords } from './due-records.ts'
 import { withDelayTagged } from './held-delay-rules.ts'
 import { InDoubtResolver } from './in-doubt-resolver.ts'
+import {
+  type HoldRefusal,
+  judgeKafkaHold,
+  judgeKafkaRelease,
+  type OpenKafkaTransaction,
+} from './kafka-rules.ts'
 import type { HeldOperation, LedHolds, NodeHolds, Transacted } from './node-holds.ts'
 import { ReleaseOrder } from './release-order.ts'
 import { judgeFindTimer } from './timer-rules.ts'
@@ -58,6 +64,11 @@ const forgetful: readonly PartKind<TabledPart>[] = [
  * alone if a `Part` of its state has expired rows and is larger than this.
  */
 const worthSweepingBytes = 64 * 1024
+
+const unknownOptions: HoldRefusal = {
+  error: 'QUORATE_OVERLOADED',
+  detail: "the leader does not know the topic's options yet",
+}
 
 export class HeldService implements LeaderService, LedHolds {
   readonly leadership: LeaderContext
@@ -96,8 +107,10 @@ export class HeldService implements LeaderService, LedHolds {
     // On a full disk, new dead letters may take only half of `fullDiskReleaseBytes`, so that the copies that
     // make them readable always fit.
     this.#forDeadLetters = new DiskAllowance(leadership.storage, limits.fullDiskReleaseBytes / 2)
-    this.#order = new ReleaseOrder(({ id, places }) => {
-      for (let number = 0; number < places.length; number += 1) this.#releases.add({ id, number })
+    this.#order = new ReleaseOrder(({ id, places, kafka }) => {
+      const end = kafka?.batches ?? places.length
+      for (let number = kafka?.released ?? 0; number < end; number += 1)
+        this.#releases.add({ id, number })
     })
     this.#resolver = new InDoubtResolver(this, node.others)
     this.#notifier = new CommitNotifier(leadership, node.others, (ids) => {
@@ -136,6 +149,38 @@ export class HeldService implements LeaderService, LedHolds {
       this.#queue.gather(operations, done)
       this.leadership.proposeSoon()
     }
+  }
+
+  /** Holds a batch of a Kafka transaction in an entry of its own, and returns its provisional offset. */
+  holdForKafka(
+    open: OpenKafkaTransaction,
+    batch: Chunks,
+    draft: CompoundDraft,
+  ): number | HoldRefusal {
+    const config = this.leadership.config()
+    if (config === undefined) return unknownOptions
+    const before = this.hold(open.id)
+    draft.reserve(batch.byteLength)
+    tellTime(draft, this.leadership.clusterTimeMs())
+    const result = judgeKafkaHold(open, batch, draft, config)
+    draft.seal()
+    this.#follow(open.id, before, this.hold(open.id))
+    return result
+  }
+
+  /** Notifies the participants of a commit that another service has proposed, once the entry at `index` is applied. */
+  announce(commit: Commit, index: number): void {
+    this.#proposed.push({ ...commit, index })
+  }
+
+  /** Returns true if a participant has yet to release this commit, which may itself be uncommitted in Raft. */
+  isReleasing(id: string): boolean {
+    return this.#notifier.has(id) || this.#proposed.some((commit) => commit.id === id)
+  }
+
+  /** See `CommitNotifier.whenReleased`. The entry of the commit must have been applied. */
+  whenReleased(id: string, done: () => void): () => void {
+    return this.#notifier.whenReleased(id, done)
   }
 
   begun(): void {
@@ -195,7 +240,9 @@ export class HeldService implements LeaderService, LedHolds {
       if (operation.kind === 'commit' || operation.kind === 'ask')
         return this.#notifier.has(operation.id)
       return (
-        (operation.kind === 'release' || operation.kind === 'drop') &&
+        (operation.kind === 'release' ||
+          operation.kind === 'kafka-release' ||
+          operation.kind === 'drop') &&
         applied.get(operation.id) !== undefined
       )
     })
@@ -251,6 +298,10 @@ export class HeldService implements LeaderService, LedHolds {
     if (operation.kind === 'cancel') return judgeCancel(operation.number, draft)
     if (operation.kind === 'find-timer') return judgeFindTimer(operation, draft)
     const before = this.hold(operation.id)
+    if (before?.kafka && ('byClient' in operation || 'batch' in operation)) {
+      const detail = `only its coordinator can change the Kafka transaction ${operation.id}`
+      return { error: 'QUORATE_INVALID_REQUEST', detail }
+    }
     const result = this.#judgeAsParticipant(operation, draft)
     this.#follow(operation.id, before, this.hold(operation.id))
     return result
@@ -312,11 +363,7 @@ export class HeldService implements LeaderService, LedHolds {
     const { id } = operation
     if (operation.kind === 'hold' || operation.kind === 'half') {
       const config = this.leadership.config()
-      if (config === undefined)
-        return {
-          error: 'QUORATE_OVERLOADED',
-          detail: "the leader does not know the topic's options yet",
-        }
+      if (config === undefined) return unknownOptions
       const held = withDelayTagged(operation, this.leadership.host.shard.partition)
       if (operation.kind === 'hold') return judgeHold(held, operation.home, draft, config)
       const { producerGroup, sender, keyHashes } = operation
@@ -324,7 +371,10 @@ export class HeldService implements LeaderService, LedHolds {
     }
     if (operation.kind === 'check') return judgeCheck(id, operation.checks, draft)
     if (operation.kind === 'drop') return judgeDrop(id, draft)
-    const result = judgeRelease(id, 'byCoordinator' in operation, draft)
+    const result =
+      operation.kind === 'kafka-release'
+        ? judgeKafkaRelease(operation, draft)
+        : judgeRelease(id, 'byCoordinator' in operation, draft)
     if (result === 'aborted') this.#event('transaction.commit-after-rollback', { id })
     return result
   }

@@ -49,7 +49,7 @@ export type HeldOperation =
       readonly settle?: (() => SettlementResult) | undefined
     })
   | { readonly kind: 'release'; readonly id: string; readonly byCoordinator: true }
-  | { readonly kind: 'ask'; readonly id: string; readonly byClient: true }
+  | { readonly kind: 'ask' | 'drop'; readonly id: string; readonly byClient: true }
   /**
    * Stores the progress of a half message's checks. The result is `open`, unless the half message is already
    * decided.

@@ -1,4 +1,4 @@
-// The leader service that coordinates Kafka groups. It is active only in the partition of `$kafka`.
+// The leader service that coordinates Kafka groups and transactions. It is active only in the partition of `$kafka`.
 //
 // The service handles requests in batches, called turns: one turn is one call of `propose`. Each request sees all
 // earlier changes, including uncommitted ones, and the requests of a turn share a log entry. Their responses wait until
@@ -15,21 +15,36 @@ import { required } from '../../observe/invariants.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import { CompoundDraft } from '../held/compound-draft.ts'
+import type { HeldService } from '../held/held-service.ts'
+import type { OtherPartitions } from '../held/node-holds.ts'
 import type { LeaderContext, LeaderService } from '../leader/leader-service.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
+import { type Commit, commits } from '../parts/commits.ts'
+import type { HeldChange } from '../parts/held-change.ts'
 import { kafkaChangeBytes } from '../parts/kafka-change.ts'
 import { kafkaGroups } from '../parts/kafka-groups.ts'
+import { type TransactionalIdRow, transactionalIds } from '../parts/kafka-transactions.ts'
 import { GroupDirectory } from './group-directory.ts'
+import { TransactionDirectory } from './transaction-directory.ts'
 
 export interface LocalCoordinator {
   /** The coordinator, while this node leads `$kafka`. Each Raft term gets a new object. */
   coordinator: CoordinatorService | undefined
 }
 
+/** The services of the node that the coordinator uses. */
+interface CoordinatorDependencies {
+  readonly kafka: LocalCoordinator
+  readonly held: { readonly others: OtherPartitions }
+  readonly moves: { readonly draw: () => number }
+  readonly metadata: () => MetadataMachine
+}
+
 /** Handles a request. It calls `answer` at most once, either immediately or in a later turn, as when a rebalance ends. */
 export type CoordinatorWork<Reply> = (
   groups: GroupDirectory,
   answer: (reply: Reply) => void,
+  transactions: TransactionDirectory,
 ) => void
 
 interface Queued {
@@ -43,6 +58,8 @@ interface Turn {
   readonly answers: Map<number, CallResult<unknown>>
   /** The idle groups that this turn has evicted. They are reported once its entries are applied. */
   readonly evicted: string[]
+  /** The transactions that this turn has aborted. Their participants are told once its entries are applied. */
+  readonly aborted: Commit[]
   /** The encoded size of the changes that this turn has written to the log. */
   byteLength: number
   /** The index of the last entry, which is known when the turn has ended. */
@@ -55,10 +72,13 @@ const timerStepMs = 20
 export class CoordinatorService implements LeaderService {
   readonly #leadership: LeaderContext
   readonly #local: LocalCoordinator
+  readonly #held: HeldService
+  readonly #node: CoordinatorDependencies
   readonly #metadata: () => MetadataMachine
   readonly #event: TellEvent
   /** All groups with their offsets. It is undefined until the first turn loads them. */
   #groups: GroupDirectory | undefined
+  #transactions: TransactionDirectory | undefined
   #requests = 0
   readonly #queued: Queued[] = []
   /** The callbacks of all unanswered requests, whether they wait for their turn, for other members or for an entry. */
@@ -72,14 +92,16 @@ export class CoordinatorService implements LeaderService {
 
   constructor(
     leadership: LeaderContext,
-    local: LocalCoordinator,
-    metadata: () => MetadataMachine,
+    held: HeldService,
+    node: CoordinatorDependencies,
     event: TellEvent,
   ) {
     this.#event = event
     this.#leadership = leadership
-    this.#local = local
-    this.#metadata = metadata
+    this.#held = held
+    this.#node = node
+    this.#local = node.kafka
+    this.#metadata = node.metadata
     this.#activate()
   }
 
@@ -134,6 +156,16 @@ export class CoordinatorService implements LeaderService {
     return this.#groups?.heartbeat(group, request) === kafkaErrors.NONE
   }
 
+  /** Returns the applied row of a transactional id. It may be stale, unless a quorum has just confirmed this leader. */
+  appliedRow(transactionalId: string): TransactionalIdRow | undefined {
+    return this.#leadership.machine.part(transactionalIds).get(transactionalId)
+  }
+
+  /** The commits of Kafka transactions that participants have yet to release. */
+  get releases(): Pick<HeldService, 'isReleasing' | 'whenReleased'> {
+    return this.#held
+  }
+
   begun(): void {
     this.tick()
   }
@@ -151,16 +183,22 @@ export class CoordinatorService implements LeaderService {
 
   propose(run: EntryRun, admission: BatchAdmission): void {
     if (!this.#isActive || this.#leadership.handingOver) return
-    const turn: Turn = { answers: new Map(), evicted: [], byteLength: 0, index: 0 }
+    const turn: Turn = { answers: new Map(), evicted: [], aborted: [], byteLength: 0, index: 0 }
     const draft = new CompoundDraft(run, admission)
     this.#running = { turn, draft }
     this.#groups ??= this.#load(admission)
     const groups = this.#groups
-    for (const queued of this.#queued.splice(0)) this.#run(groups, queued)
+    this.#transactions ??= this.#loadTransactions(admission, groups)
+    const transactions = this.#transactions
+    for (const queued of this.#queued.splice(0)) this.#run(groups, transactions, queued)
     groups.tick()
-    if (this.#isSweepDue) this.#sweep(groups)
+    transactions.tick(this.#isSweepDue)
+    if (this.#isSweepDue) this.#sweep(groups, transactions)
     this.#running = undefined
-    this.#leadership.wakeAt(Math.ceil(groups.dueMs / timerStepMs) * timerStepMs)
+    const { clock, clusterTimeMs } = this.#leadership
+    const deadlineMs = clock.monotonicMs() + Math.max(1, transactions.dueMs - clusterTimeMs())
+    const dueMs = Math.min(groups.dueMs, deadlineMs)
+    this.#leadership.wakeAt(Math.ceil(dueMs / timerStepMs) * timerStepMs)
     if (turn.byteLength === 0 && turn.answers.size === 0) return
     // Write an empty entry if the turn has changed nothing. Its commit confirms that this node is still the leader.
     if (turn.byteLength === 0) draft.reserve(0)
@@ -177,6 +215,7 @@ export class CoordinatorService implements LeaderService {
       this.#proposedBytes -= turn.byteLength
       for (const consumerGroup of turn.evicted)
         this.#event('kafka.group-evicted', { consumerGroup })
+      for (const aborted of turn.aborted) this.#tellOfAbort(aborted)
       for (const [request, outcome] of turn.answers) this.#end(request, outcome)
     }
   }
@@ -190,10 +229,14 @@ export class CoordinatorService implements LeaderService {
    * Runs a request, unless too many changes are uncommitted. A waiting member can keep the `answer` callback for
    * minutes. The callback therefore captures only the request's number, so that `abandon` can free the request.
    */
-  #run(groups: GroupDirectory, { request, work }: Queued): void {
+  #run(
+    groups: GroupDirectory,
+    transactions: TransactionDirectory,
+    { request, work }: Queued,
+  ): void {
     if (this.#proposedBytes > limits.uncommittedBytesMax)
       this.#current.turn.answers.set(request, { error: overloaded() })
-    else work(groups, (value) => this.#current.turn.answers.set(request, { value }))
+    else work(groups, (value) => this.#current.turn.answers.set(request, { value }), transactions)
   }
 
   #end(request: number, outcome: CallResult<unknown>): void {
@@ -214,19 +257,45 @@ export class CoordinatorService implements LeaderService {
       nowMs: () => this.#leadership.clock.monotonicMs(),
       logTimeMs: () => this.#current.draft.logTimeMs,
       evicted: (group) => this.#current.turn.evicted.push(group),
-      log: (change) => {
-        const { turn, draft } = this.#current
-        const byteLength = kafkaChangeBytes(change)
-        draft.reserve(byteLength)
-        draft.add({ kind: 'kafka', change })
-        turn.byteLength += byteLength
-        this.#proposedBytes += byteLength
-      },
+      log: (change) => this.#log([{ kind: 'kafka', change }], kafkaChangeBytes(change)),
     })
   }
 
-  #sweep(groups: GroupDirectory): void {
+  #loadTransactions(admission: BatchAdmission, groups: GroupDirectory): TransactionDirectory {
+    return new TransactionDirectory({
+      stored: admission.part(transactionalIds),
+      commits: admission.part(commits),
+      groups,
+      log: (changes, byteLength) => this.#log(changes, byteLength),
+      announce: (decided, isCommit) => {
+        if (isCommit) this.#held.announce(decided, this.#current.draft.index)
+        else this.#current.turn.aborted.push(decided)
+      },
+      isReleasing: (id) => this.#held.isReleasing(id),
+      clusterTimeMs: this.#leadership.clusterTimeMs,
+      logTimeMs: () => this.#current.draft.logTimeMs,
+      draw: this.#node.moves.draw,
+    })
+  }
+
+  /** Adds the changes to one entry. */
+  #log(changes: readonly HeldChange[], byteLength: number): void {
+    const { turn, draft } = this.#current
+    draft.reserve(byteLength)
+    for (const change of changes) draft.add(change)
+    turn.byteLength += byteLength
+    this.#proposedBytes += byteLength
+  }
+
+  /** Asks each participant once to drop its batches. One that misses this asks the coordinator at the deadline. */
+  #tellOfAbort({ id, others }: Commit): void {
+    for (const shard of others)
+      this.#node.held.others.transact(shard, [{ kind: 'drop', id }], () => {})
+  }
+
+  #sweep(groups: GroupDirectory, transactions: TransactionDirectory): void {
     this.#isSweepDue = false
+    transactions.forgetIdle()
     const metadata = this.#metadata()
     groups.sweep((topicId) => metadata.isDeleted(topicId))
     groups.evictIfCrowded(metadata.state.groups.sizeBytes)

@@ -167,6 +167,22 @@ export class GroupDirectory {
     return NONE
   }
 
+  /** Checks whether a transaction may store these offsets at its commit. A sender that names no member always may. */
+  admitPending(name: string, sender: KafkaMembership, offsets: readonly CommittedOffset[]): number {
+    const namesMember = sender.generationId >= 0 || sender.memberId !== ''
+    const refusal = namesMember ? this.admitCommit(name, sender) : NONE
+    // A member of the current generation may still await its assignment. Producers take a refusal for that as fatal.
+    if (refusal !== NONE && refusal !== kafkaErrors.REBALANCE_IN_PROGRESS) return refusal
+    const fits = this.#groups.has(name) || this.#groups.size < limits.kafkaGroupsMax
+    return fits && this.#host.stored.hasRoomFor(name, offsets) ? NONE : POLICY_VIOLATION
+  }
+
+  /** Takes over the offsets that the commit of a transaction has logged. No limit can refuse them any more. */
+  adopt(name: string, offsets: readonly CommittedOffset[]): void {
+    const group = this.#groups.get(name) ?? this.#create(name, noGeneration)
+    for (const committed of offsets) this.#index(group, committed)
+  }
+
   /** Deletes offsets, and returns the ids of the topics in which the group now has no offset left. */
   deleteOffsets(name: string, partitions: readonly PartitionName[]): number[] {
     const offsets = this.#groups.get(name)?.offsets

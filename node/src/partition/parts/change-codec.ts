@@ -18,7 +18,9 @@
 //          | 26 id part:uint8 | 27 name-hash order:uint64                         ; discard, supersede
 //          | 28 setter                                                            ; set-by
 //          | 29 kafka-change                                                      ; kafka (kafka-change.ts)
-//   name   = 0:uint8 number:uint64 | 1:uint8 id part:uint8
+//          | 30 transactional-id-change                                           ; kafka-transaction-change.ts
+//          | 31 id partition offset:uint64 batch | 32 id partition                ; kafka-hold, kafka-empty
+//   name   = 0:uint8 number:uint64 | 1:uint8 id part:uint8 | 2:uint8 id part:uint32
 //   batch  = length:uint32 crc:uint32 records:uint32
 //   place  = index:uint64 position:uint32 length:uint32 crc:uint32
 //   owner  = 0:uint8 partition | 1:uint8 half-owner
@@ -55,6 +57,10 @@ import type {
   ScheduleSetter,
 } from './held-change.ts'
 import { readKafkaChange, writeKafkaChange } from './kafka-change.ts'
+import {
+  readTransactionalIdChange,
+  writeTransactionalIdChange,
+} from './kafka-transaction-change.ts'
 
 const kinds = [
   undefined,
@@ -87,6 +93,9 @@ const kinds = [
   'supersede',
   'set-by',
   'kafka',
+  'transactional-id',
+  'kafka-hold',
+  'kafka-empty',
 ] as const
 
 export function changeBatch(bytes: Chunks): ChangeBatch {
@@ -113,6 +122,7 @@ export function writeChange(fields: FieldWriter, change: HeldChange): void {
   } else if (change.kind === 'schedule') writeSchedule(fields, change.schedule)
   else if (change.kind === 'set-by') writeSetter(fields, change)
   else if (change.kind === 'kafka') writeKafkaChange(fields, change.change)
+  else if (change.kind === 'transactional-id') writeTransactionalIdChange(fields, change.change)
   else if (change.kind === 'tick' || change.kind === 'skip') {
     for (const value of [change.number, change.throughMs, change.nextMs]) fields.uint64(value)
   } else if (change.kind === 'key') {
@@ -149,6 +159,9 @@ function writeNamed(fields: FieldWriter, change: Extract<HeldChange, { id: strin
     fields.uint8(change.number)
     fields.uint8(change.parts)
     writeOwner(fields, change.owner)
+  } else if ('home' in change) {
+    writePartitionName(fields, change.home)
+    if (change.kind === 'kafka-hold') fields.uint64(change.offset)
   }
 }
 
@@ -188,12 +201,20 @@ function readHeldDelay(kind: HeldChange['kind'] | undefined, fields: FieldReader
 }
 
 function writeName(fields: FieldWriter, { id, number }: HeldName): void {
-  fields.uint8(id === '' ? 0 : 1)
+  const isWide = number > 0xff
+  fields.uint8(id === '' ? 0 : isWide ? 2 : 1)
   if (id === '') fields.uint64(number)
   else {
     fields.hex128(id)
-    fields.uint8(number)
+    if (isWide) fields.uint32(number)
+    else fields.uint8(number)
   }
+}
+
+function readName(fields: FieldReader): HeldName {
+  const form = fields.uint8()
+  if (form === 0) return { id: '', number: fields.uint64() }
+  return { id: fields.hex128(), number: form === 1 ? fields.uint8() : fields.uint32() }
 }
 
 /** Decodes the changes of a compound entry. Throws a QuorateError if the entry is malformed. */
@@ -247,8 +268,7 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
       return { kind, id: fields.hex128(), commits: fields.uint8() !== 0 }
     case 'release':
     case 'carry': {
-      const id = fields.uint8() === 0 ? '' : fields.hex128()
-      const number = id === '' ? fields.uint64() : fields.uint8()
+      const { id, number } = readName(fields)
       return { kind, id, number, batch: readBatch(fields, kind === 'release' ? readable : held) }
     }
     case 'commit':
@@ -263,8 +283,6 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
       return { kind, windowMs: fields.uint32() }
     case 'time':
       return { kind, nowMs: fields.uint64() }
-    case 'kafka':
-      return { kind, change: readKafkaChange(fields) }
     case 'close':
       return { kind }
     case 'schedule':
@@ -273,8 +291,22 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
     case 'skip':
       return readOfSchedule(kind, fields, readable)
     default:
-      return readHeldDelay(kind, fields)
+      return readOfKafka(kind, fields, held) ?? readHeldDelay(kind, fields)
   }
+}
+
+/** Reads the changes of Kafka groups and transactions. It returns undefined for any other kind. */
+function readOfKafka(
+  kind: HeldChange['kind'] | undefined,
+  fields: FieldReader,
+  held: ChunkCursor,
+): HeldChange | undefined {
+  if (kind === 'kafka') return { kind, change: readKafkaChange(fields) }
+  if (kind === 'transactional-id') return { kind, change: readTransactionalIdChange(fields) }
+  if (kind !== 'kafka-hold' && kind !== 'kafka-empty') return undefined
+  const [id, home] = [fields.hex128(), readPartitionName(fields)]
+  if (kind === 'kafka-empty') return { kind, id, home }
+  return { kind, id, home, offset: fields.uint64(), batch: readBatch(fields, held) }
 }
 
 function readDue(fields: FieldReader): { number: number; dueMs: number } {

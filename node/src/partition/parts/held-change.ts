@@ -11,6 +11,7 @@ import type {
 } from '@quorate/protocol'
 import type { Recurrence } from '@quorate/protocol/private'
 import type { KafkaChange } from './kafka-change.ts'
+import type { TransactionalIdChange } from './kafka-transaction-change.ts'
 import type { ChangeStep } from './part.ts'
 
 /** The batch of a change, with the checksum that identifies it while it is held. */
@@ -177,6 +178,32 @@ export type HeldChange =
   | { readonly kind: 'close' }
   /** Changes a Kafka group in `$kafka`. It needs `kafkaLevel`. */
   | { readonly kind: 'kafka'; readonly change: KafkaChange }
+  /** Changes a transactional id in `$kafka`. This change and the next two need `kafkaLevel`. */
+  | { readonly kind: 'transactional-id'; readonly change: TransactionalIdChange }
+  /**
+   * Holds the next batch of a Kafka transaction, and stores its sequence numbers in the producer table. `offset` is
+   * the provisional offset with which the producer is answered.
+   */
+  | {
+      readonly kind: 'kafka-hold'
+      readonly id: string
+      readonly home: PartitionName
+      readonly offset: number
+      readonly batch: ChangeBatch
+    }
+  /** Records the commit of a Kafka transaction at a participant that holds no batch of it. */
+  | { readonly kind: 'kafka-empty'; readonly id: string; readonly home: PartitionName }
+
+/** Counts the batches that a Kafka transaction has sent to one partition. They are numbered from 0. */
+export interface KafkaShare {
+  /** The index of the log entry that held the first batch. */
+  readonly firstIndex: number
+  readonly batches: number
+  /** The number of records in all of these batches. */
+  readonly records: number
+  /** The batches below this number are readable. Invariant: `released < batches`. */
+  readonly released: number
+}
 
 /** A transaction or half message whose batches this partition holds. It is a row of holds.ts. */
 export interface Hold {
@@ -199,6 +226,8 @@ export interface Hold {
    */
   readonly restored: boolean
   readonly checks: Checks
+  /** Set for a Kafka transaction. It can have many batches, so each has a row of its own, and `places` is empty. */
+  readonly kafka?: KafkaShare
 }
 
 /**

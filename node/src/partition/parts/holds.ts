@@ -1,14 +1,16 @@
 // The part of the partition machine that keeps the state of a transaction participant. It remembers
 // the transactions and half messages whose batches it holds, and how they were decided. The first
 // decision counts, and each batch is released once. Requests are judged in
-// ../held/transaction-rules.ts. The rows are those of decisions.ts and this one, whose fields
+// ../held/transaction-rules.ts. The rows are those of decisions.ts and these, whose fields
 // change-codec.ts defines:
 //
 //   hold = id owner started:uint64 order:uint64 count:uint16 *(0:uint8 | 1:uint8 place)
-//          flags:uint8(1 committed, 2 restored) checks
+//          flags:uint8(1 committed, 2 restored, 4 Kafka) checks [kafka-share]
+//   kafka-share = first-index:uint64 batches:uint32 records:uint64 released:uint32
+//   kafka-batch = id number:uint32 place
 
-import { heldLimits } from '@quorate/protocol'
-import { invariant } from '../../observe/invariants.ts'
+import { type FieldReader, heldLimits } from '@quorate/protocol'
+import { invariant, required } from '../../observe/invariants.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import {
   checksBytes,
@@ -29,6 +31,7 @@ import {
   type HeldName,
   type Hold,
   isCopyOf,
+  type KafkaShare,
   placeOf,
   weightOf,
 } from './held-change.ts'
@@ -43,8 +46,8 @@ import { type RowFormat, TabledPart } from './tabled-part.ts'
 const holdBytesMax = 1024 + 4 * heldLimits.orderedKeys + (1 + placeBytes) * heldLimits.parts
 
 const holdFormat: RowFormat<string, Hold> = {
-  bytesOf: ({ owner, places, checks }) => {
-    let byteLength = 35 + ownerBytes(owner) + checksBytes(checks)
+  bytesOf: ({ owner, places, checks, kafka }) => {
+    let byteLength = 35 + ownerBytes(owner) + checksBytes(checks) + (kafka ? 24 : 0)
     for (const place of places) byteLength += place ? 1 + placeBytes : 1
     return byteLength
   },
@@ -57,8 +60,13 @@ const holdFormat: RowFormat<string, Hold> = {
       into.uint8(place ? 1 : 0)
       if (place) writePlace(into, place)
     })
-    fields.uint8((hold.committed ? 1 : 0) | (hold.restored ? 2 : 0))
+    fields.uint8((hold.committed ? 1 : 0) | (hold.restored ? 2 : 0) | (hold.kafka ? 4 : 0))
     writeChecks(fields, hold.checks)
+    if (hold.kafka === undefined) return
+    fields.uint64(hold.kafka.firstIndex)
+    fields.uint32(hold.kafka.batches)
+    fields.uint64(hold.kafka.records)
+    fields.uint32(hold.kafka.released)
   },
   read: (fields) => {
     const hold = {
@@ -67,15 +75,53 @@ const holdFormat: RowFormat<string, Hold> = {
       startedMs: fields.uint64(),
       order: fields.uint64(),
       places: fields.list((from) => (from.uint8() === 0 ? undefined : readPlace(from))),
-      ...flagsOf(fields.uint8()),
-      checks: readChecks(fields),
+      ...readFromFlags(fields),
     }
     return [hold.id, hold]
   },
 }
 
-function flagsOf(flags: number): Pick<Hold, 'committed' | 'restored'> {
-  return { committed: (flags & 1) !== 0, restored: (flags & 2) !== 0 }
+function readFromFlags(
+  fields: FieldReader,
+): Pick<Hold, 'committed' | 'restored' | 'checks' | 'kafka'> {
+  const flags = fields.uint8()
+  return {
+    committed: (flags & 1) !== 0,
+    restored: (flags & 2) !== 0,
+    checks: readChecks(fields),
+    ...((flags & 4) !== 0 && { kafka: readKafkaShare(fields) }),
+  }
+}
+
+function readKafkaShare(fields: FieldReader): KafkaShare {
+  return {
+    firstIndex: fields.uint64(),
+    batches: fields.uint32(),
+    records: fields.uint64(),
+    released: fields.uint32(),
+  }
+}
+
+/** One held batch of a Kafka transaction. */
+interface KafkaBatchRow extends HeldName {
+  readonly place: BatchPlace
+}
+
+function keyOf(id: string, number: number): string {
+  return `${id}/${number}`
+}
+
+const kafkaBatchFormat: RowFormat<string, KafkaBatchRow> = {
+  bytesOf: () => 20 + placeBytes,
+  write: (fields, _key, { id, number, place }) => {
+    fields.hex128(id)
+    fields.uint32(number)
+    writePlace(fields, place)
+  },
+  read: (fields) => {
+    const row = { id: fields.hex128(), number: fields.uint32(), place: readPlace(fields) }
+    return [keyOf(row.id, row.number), row]
+  },
 }
 
 export const holds: PartKind<Holds> = {
@@ -92,6 +138,7 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
   /** The decisions of transactions that no longer hold any batch. */
   readonly #decided = this.table(decisionFormat)
   readonly #decisions = new Decisions(this.#decided, this.table(passedFormat), 0)
+  readonly #kafkaBatches = this.table(kafkaBatchFormat)
 
   constructor(below?: Holds) {
     super({ order: 0, heldBytes: 0 }, below)
@@ -114,6 +161,17 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
     return this.counters.heldBytes
   }
 
+  /** The number of batches that Kafka transactions hold. */
+  get kafkaBatches(): number {
+    return this.#kafkaBatches.size
+  }
+
+  /** Returns the location of one batch of a transaction, or undefined if it is not held. */
+  placeAt(id: string, number: number): BatchPlace | undefined {
+    const hold = this.#held.get(id)
+    return hold?.kafka ? this.#kafkaBatches.get(keyOf(id, number))?.place : hold?.places[number]
+  }
+
   get(id: string): Hold | undefined {
     return this.#held.get(id)
   }
@@ -132,21 +190,28 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
 
   /** Returns the batches that are stored at or below this log index. */
   heldThrough(lastIndex: number): HeldName[] {
-    return [...this.all()].flatMap(({ id, places }) =>
+    const names = [...this.all()].flatMap(({ id, places }) =>
       places.flatMap((place, number) =>
         place && place.index <= lastIndex ? [{ id, number }] : [],
       ),
     )
+    for (const { id, number, place } of this.#kafkaBatches.values())
+      if (place.index <= lastIndex) names.push({ id, number })
+    return names
   }
 
   checkInvariants(): void {
     let heldBytes = 0
-    for (const { id, places, order } of this.all()) {
-      invariant(places.some(Boolean), 'a hold has a batch')
+    let kafkaBatches = 0
+    for (const { place } of this.#kafkaBatches.values()) heldBytes += weightOf(place)
+    for (const { id, places, order, kafka } of this.all()) {
+      invariant(kafka ? kafka.released < kafka.batches : places.some(Boolean), 'a hold has a batch')
+      if (kafka) kafkaBatches += kafka.batches - kafka.released
       invariant(this.#decided.get(id) === undefined, 'a transaction that has ended holds nothing')
       invariant(order <= this.counters.order, 'the order of a hold was given out')
       for (const place of places) if (place) heldBytes += weightOf(place)
     }
+    invariant(kafkaBatches === this.kafkaBatches, 'each batch of a Kafka transaction has a row')
     invariant(heldBytes === this.heldBytes, 'the held bytes are those of the holds')
   }
 
@@ -171,6 +236,17 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
     switch (change.kind) {
       case 'hold':
         return this.#hold(change, step)
+      case 'kafka-hold':
+        return this.#holdForKafka(change, step)
+      case 'kafka-empty':
+        if (this.stateOf(change.id) !== 'unknown')
+          return `empty share of ${change.id}, which is known`
+        this.#decided.set(change.id, {
+          commits: true,
+          isHalf: false,
+          timeMs: this.steadyMs(step.appendTimeMs),
+        })
+        return undefined
       case 'decide':
         return this.#decide(change.id, change.commits, step)
       case 'release':
@@ -219,6 +295,30 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
     return undefined
   }
 
+  #holdForKafka(change: HeldChange & { kind: 'kafka-hold' }, step: ChangeStep): string | undefined {
+    const { id, home, batch } = change
+    const before = this.get(id)
+    const hasEnded = before?.committed || this.#decided.get(id) || this.passed.has(id)
+    if (hasEnded) return `hold of ${id}, which is decided or past its deadline`
+    if (before && !before.kafka) return `${id} is not a Kafka transaction`
+    const share = before?.kafka ?? { firstIndex: step.index, batches: 0, records: 0, released: 0 }
+    const number = share.batches
+    this.#kafkaBatches.set(keyOf(id, number), { id, number, place: placeOf(batch, step) })
+    this.#held.set(id, {
+      id,
+      owner: home,
+      startedMs: before?.startedMs ?? step.appendTimeMs,
+      order: before?.order ?? this.#nextOrder(),
+      places: [],
+      committed: false,
+      restored: false,
+      checks: unasked,
+      kafka: { ...share, batches: number + 1, records: share.records + batch.count },
+    })
+    this.counters.heldBytes += weightOf(batch.bytes)
+    return undefined
+  }
+
   /**
    * Applies a commit or rollback, or returns why it is invalid. A rollback may arrive before the batches, but
    * a commit may not.
@@ -234,6 +334,12 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
       return undefined
     }
     for (const place of hold?.places ?? []) if (place) this.counters.heldBytes -= weightOf(place)
+    for (let number = 0; number < (hold?.kafka?.batches ?? 0); number += 1) {
+      this.counters.heldBytes -= weightOf(
+        required(this.placeAt(id, number), 'an open hold has all its batches'),
+      )
+      this.#kafkaBatches.delete(keyOf(id, number))
+    }
     this.#end(id, hold, step)
     return undefined
   }
@@ -244,9 +350,11 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
   ): string | undefined {
     const { kind, id, number, batch } = change
     const hold = this.get(id)
-    const place = hold?.places[number]
+    const place = this.placeAt(id, number)
     if (!hold || !place || !isCopyOf(batch, place)) return `${kind} of ${id} matches no held batch`
     if (kind === 'release' && !hold.committed) return `release of ${id}, which is not committed`
+    if (kind === 'release' && hold.kafka && number !== hold.kafka.released)
+      return `release of batch ${number} of ${id} is out of order`
     if (kind === 'release') this.counters.heldBytes -= weightOf(place)
     this.#move(hold, number, kind === 'carry' ? placeOf(batch, step) : undefined, step)
     return undefined
@@ -273,6 +381,18 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
 
   /** Sets the place of one batch, and ends the hold if it has no batch left. */
   #move(hold: Hold, part: number, place: BatchPlace | undefined, step: ChangeStep): void {
+    const { id, kafka } = hold
+    if (kafka !== undefined) {
+      if (place !== undefined) {
+        this.#kafkaBatches.set(keyOf(id, part), { id, number: part, place })
+        return
+      }
+      this.#kafkaBatches.delete(keyOf(id, part))
+      const released = part + 1
+      if (released < kafka.batches) this.#held.set(id, { ...hold, kafka: { ...kafka, released } })
+      else this.#end(id, hold, step)
+      return
+    }
     const places = hold.places.with(part, place)
     if (places.some(Boolean)) this.#held.set(hold.id, { ...hold, places })
     else this.#end(hold.id, hold, step)

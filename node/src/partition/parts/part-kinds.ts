@@ -12,6 +12,7 @@ import { heldDelays } from './held-delays.ts'
 import { holds } from './holds.ts'
 import { idempotencyKeys } from './idempotency-keys.ts'
 import { kafkaGroups } from './kafka-groups.ts'
+import { transactionalIds } from './kafka-transactions.ts'
 import type { PartKind } from './part.ts'
 import { producers } from './producers.ts'
 import { receipts } from './receipts.ts'
@@ -35,4 +36,5 @@ export const partKinds: readonly PartKind[] = [
   floor,
   deadLetters,
   kafkaGroups,
+  transactionalIds,
 ]

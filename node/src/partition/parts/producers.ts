@@ -15,6 +15,7 @@ import {
   type FieldReader,
   type FieldWriter,
   QuorateError,
+  readBatchHeader,
 } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
@@ -135,10 +136,13 @@ export class ProducerTable implements Part<number> {
   }
 
   change(change: HeldChange, { index, endOffset, appendTimeMs }: ChangeStep): string | undefined {
-    if (change.kind !== 'bundle') return undefined
-    const header = { ...change, lastOffsetDelta: change.receipts.length - 1 }
+    if (change.kind !== 'bundle' && change.kind !== 'kafka-hold') return undefined
+    const [header, offset] =
+      change.kind === 'bundle'
+        ? [{ ...change, lastOffsetDelta: change.receipts.length - 1 }, endOffset]
+        : [readBatchHeader(change.batch.bytes), change.offset]
     const objection = this.#objectionTo(header, appendTimeMs)
-    if (objection === undefined) this.record(header, index, endOffset, appendTimeMs)
+    if (objection === undefined) this.record(header, index, offset, appendTimeMs)
     return objection
   }
 

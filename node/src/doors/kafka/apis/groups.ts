@@ -25,7 +25,7 @@ const translations: KafkaTranslations = {
 }
 
 /** Translates an error. Unlisted ones become NOT_COORDINATOR, which makes clients look up the coordinator and retry. */
-function groupErrorOf({ code }: QuorateError): number {
+export function groupErrorOf({ code }: QuorateError): number {
   return kafkaErrors[translations[code] ?? 'NOT_COORDINATOR']
 }
 
@@ -34,7 +34,7 @@ function memberErrorOf(error: QuorateError): number {
   return error.code === 'QUORATE_OVERLOADED' ? COORDINATOR_NOT_AVAILABLE : groupErrorOf(error)
 }
 
-function withEach<Fields>(topics: KafkaPartitions, fields: Fields): KafkaPartitions<Fields> {
+export function withEach<Fields>(topics: KafkaPartitions, fields: Fields): KafkaPartitions<Fields> {
   return topics.map(({ name, partitions }) => ({
     name,
     partitions: partitions.map(({ partitionIndex }) => ({ ...fields, partitionIndex })),
@@ -42,14 +42,7 @@ function withEach<Fields>(topics: KafkaPartitions, fields: Fields): KafkaPartiti
 }
 
 function* findCoordinator(exchange: KafkaExchange, keyType: number) {
-  // Refuse transactional producers with CLUSTER_AUTHORIZATION_FAILED. It is the only error at which both the Java
-  // client and librdkafka stop retrying and show the message.
-  if (keyType === keyTypes.transaction) {
-    const errorMessage =
-      'Kafka transactions are not served by quorate; use a producer without transactional.id'
-    return { ...noBroker, errorCode: kafkaErrors.CLUSTER_AUTHORIZATION_FAILED, errorMessage }
-  }
-  if (keyType !== keyTypes.group) {
+  if (keyType !== keyTypes.group && keyType !== keyTypes.transaction) {
     const errorMessage = `coordinators of key type ${keyType} are not served by quorate`
     return { ...noBroker, errorCode: kafkaErrors.INVALID_REQUEST, errorMessage }
   }
@@ -86,18 +79,26 @@ function wantedByGroup(groups: KafkaRequest<'OffsetFetch'>['groups']): Map<strin
   return byGroup
 }
 
-function* fetchOffsets(exchange: KafkaExchange, group: string, wanted: Wanted) {
-  const body =
+function* fetchOffsets(
+  exchange: KafkaExchange,
+  group: string,
+  wanted: Wanted,
+  requireStable: boolean,
+) {
+  const topics =
     wanted &&
     Array.from(wanted, ([name, indexes]) => ({
       name,
       partitions: Array.from(indexes, (partitionIndex) => ({ partitionIndex })),
     }))
-  const outcome = yield* attempt(exchange, 'kafka-fetch-offsets', { group, body })
+  const outcome = yield* attempt(exchange, 'kafka-fetch-offsets', {
+    group,
+    body: { topics, requireStable },
+  })
   if ('value' in outcome) return { groupId: group, errorCode: NONE, topics: outcome.value }
   const errorCode = groupErrorOf(outcome.error)
   // Version 1 of OffsetFetch has no top-level error code, so report the error for each requested partition.
-  const failed = exchange.version === 1 ? (body ?? []) : []
+  const failed = exchange.version === 1 ? (topics ?? []) : []
   return {
     groupId: group,
     errorCode,
@@ -167,7 +168,7 @@ export const groupAdapters: Pick<KafkaAdapters, GroupApi> = {
   *OffsetFetch(exchange, request) {
     const wanted = wantedByGroup(exchange.version >= 8 ? request.groups : [request])
     const groups = yield* serveEach(exchange, wanted.keys(), (group) =>
-      fetchOffsets(exchange, group, wanted.get(group)),
+      fetchOffsets(exchange, group, wanted.get(group), request.requireStable),
     )
     return { ...groups[0], groups }
   },

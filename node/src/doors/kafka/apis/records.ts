@@ -2,11 +2,12 @@
 // operations take one flat list, so each adapter flattens its request and then puts the results back in the same order.
 
 import { emptyChunks } from '@quorate/protocol'
-import type { KafkaWritten } from '@quorate/protocol/private'
+import type { KafkaWrite, KafkaWritten } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../../api/kafka-errors.ts'
 import type { CallResult } from '../../../api/request.ts'
+import type { Task } from '../../../api/task.ts'
 import type { KafkaRequest } from '../wire/messages.ts'
-import { attempt, type KafkaAdapters } from './context.ts'
+import { attempt, type KafkaAdapters, type KafkaExchange } from './context.ts'
 
 /**
  * Returns a function that gives the result of the next partition. If the whole operation has failed, every partition
@@ -22,14 +23,22 @@ function inOrder<Result extends { readonly errorCode: number }>(
   return () => ({ ...failure, errorCode }) as Result
 }
 
-function produceRefusal({
-  acks,
-  transactionalId,
-}: KafkaRequest<'Produce'>): KafkaWritten | undefined {
-  if (Math.abs(acks) > 1) return { errorCode: kafkaErrors.INVALID_REQUIRED_ACKS, baseOffset: -1 }
-  if (!transactionalId) return undefined
-  const errorMessage = 'quorate does not serve Kafka transactions; remove transactional.id'
-  return { errorCode: kafkaErrors.UNSUPPORTED_VERSION, errorMessage, baseOffset: -1 }
+function* produce(
+  exchange: KafkaExchange,
+  { acks, transactionalId }: KafkaRequest<'Produce'>,
+  writes: readonly KafkaWrite[],
+): Task<() => KafkaWritten> {
+  const failure = { baseOffset: -1 }
+  if (Math.abs(acks) > 1)
+    return () => ({ ...failure, errorCode: kafkaErrors.INVALID_REQUIRED_ACKS })
+  if (!transactionalId)
+    return inOrder(yield* attempt(exchange, 'kafka-produce', { body: writes }), failure)
+  const outcome = yield* attempt(exchange, 'kafka-hold-batches', {
+    body: { transactionalId, writes },
+  })
+  if ('error' in outcome && outcome.error.code === 'QUORATE_PERMISSION')
+    return () => ({ ...failure, errorCode: kafkaErrors.TRANSACTIONAL_ID_AUTHORIZATION_FAILED })
+  return inOrder(outcome, failure)
 }
 
 export const recordAdapters = {
@@ -44,10 +53,7 @@ export const recordAdapters = {
         batch: records ?? emptyChunks,
       })),
     )
-    const refusal = produceRefusal(request)
-    const next = refusal
-      ? () => refusal
-      : inOrder(yield* attempt(exchange, 'kafka-produce', { body }), { baseOffset: -1 })
+    const next = yield* produce(exchange, request, body)
     const responses = request.topicData.map(({ name, partitionData }) => ({
       name,
       partitionResponses: partitionData.map(({ index }) => ({ index, ...next() })),
@@ -55,23 +61,9 @@ export const recordAdapters = {
     return { responses }
   },
 
-  /** Returns a new producer id, even if the producer only asks to bump the epoch of its current id. */
-  *InitProducerId(exchange, request) {
-    if (request.transactionalId)
-      return { errorCode: kafkaErrors.UNSUPPORTED_VERSION, producerEpoch: -1 }
-    const outcome = yield* attempt(exchange, 'producer', { body: undefined })
-    if ('value' in outcome) {
-      const { producerId, epoch } = outcome.value
-      return { errorCode: kafkaErrors.NONE, producerId, producerEpoch: epoch }
-    }
-    const isDenied = outcome.error.code === 'QUORATE_PERMISSION'
-    const error = isDenied ? 'CLUSTER_AUTHORIZATION_FAILED' : 'COORDINATOR_LOAD_IN_PROGRESS'
-    return { errorCode: kafkaErrors[error], producerEpoch: -1 }
-  },
-
   /**
    * Reads batches. The node creates no fetch sessions, so every request lists all its partitions. Both isolation levels
-   * return the same records, because the records of a native transaction get their offsets only when it commits.
+   * return the same records, because the records of a transaction get their offsets only when it commits.
    */
   *Fetch(exchange, request) {
     if (request.sessionId !== 0 && request.sessionEpoch > 0)
@@ -113,6 +105,7 @@ export const recordAdapters = {
         topic,
         partition: partitionIndex,
         at: timestamp,
+        awaitsTransactions: request.isolationLevel === 0,
       })),
     )
     const next = inOrder(yield* attempt(exchange, 'kafka-list-offsets', { body }), { offset: -1 })

@@ -5,10 +5,12 @@ import { groupAdapters } from './groups.ts'
 import { metadata } from './metadata.ts'
 import { recordAdapters } from './records.ts'
 import { topicAdapters } from './topics.ts'
+import { transactionAdapters } from './transactions.ts'
 
 export const adapters: KafkaAdapters = {
   ...recordAdapters,
   Metadata: metadata,
   ...topicAdapters,
   ...groupAdapters,
+  ...transactionAdapters,
 }

@@ -34,6 +34,7 @@ const partitionErrors = structs({
   name: string,
   partitions: structs({ partitionIndex: int32, errorCode: int16 }),
 })
+const transactionalProducer = { transactionalId: string, producerId: int64, producerEpoch: int16 }
 const alteredConfigs = struct({
   throttleTimeMs: int32.or(0),
   responses: structs({
@@ -508,6 +509,50 @@ export const messages = {
         }),
       }),
     }),
+  },
+  AddPartitionsToTxn: {
+    key: 24,
+    versions: { min: 0, max: 3, flexible: 3 },
+    request: struct({
+      ...transactionalProducer,
+      topics: structs({ name: string, partitions: array(int32) }),
+    }),
+    response: struct({ throttleTimeMs: int32.or(0), results: partitionErrors }),
+  },
+  AddOffsetsToTxn: {
+    key: 25,
+    versions: { min: 0, max: 3, flexible: 3 },
+    request: struct({ ...transactionalProducer, groupId: string }),
+    response: struct({ throttleTimeMs: int32.or(0), errorCode: int16 }),
+  },
+  EndTxn: {
+    key: 26,
+    versions: { min: 0, max: 3, flexible: 3 },
+    request: struct({ ...transactionalProducer, committed: bool }),
+    response: struct({ throttleTimeMs: int32.or(0), errorCode: int16 }),
+  },
+  TxnOffsetCommit: {
+    key: 28,
+    versions: { min: 0, max: 3, flexible: 3 },
+    request: struct({
+      transactionalId: string,
+      groupId: string,
+      producerId: int64,
+      producerEpoch: int16,
+      generationId: int32.or(-1).since(3),
+      memberId: string.since(3),
+      groupInstanceId: string.orNull().since(3),
+      topics: structs({
+        name: string,
+        partitions: structs({
+          partitionIndex: int32,
+          committedOffset: int64,
+          committedLeaderEpoch: int32.or(-1).since(2),
+          committedMetadata: string.orNull(),
+        }),
+      }),
+    }),
+    response: struct({ throttleTimeMs: int32.or(0), topics: partitionErrors }),
   },
   DescribeConfigs: {
     key: 32,

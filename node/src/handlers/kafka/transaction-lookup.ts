@@ -1,0 +1,93 @@
+// Asks the coordinator for the open transaction of a Kafka producer, because a Produce request does not say which
+// transaction it belongs to. The answer is linearizable and is never cached. A cached one could put the batches of the
+// next transaction into one that has already ended.
+
+import { type BatchHeader, type PartitionName, QuorateError } from '@quorate/protocol'
+import { s, type ValueOf, validKafkaGroupName } from '@quorate/protocol/private'
+import { kafkaErrors } from '../../api/kafka-errors.ts'
+import type { PeerMethod } from '../../api/peers.ts'
+import { type Task, waitFor } from '../../api/task.ts'
+import { kafkaTopicOf } from '../../metadata/kafka-groups.ts'
+import type { OpenKafkaTransaction } from '../../partition/held/kafka-rules.ts'
+import { identityError } from '../../partition/kafka/transaction-directory.ts'
+import type { OffsetsAnswer } from '../../partition/leader/log-reads.ts'
+import { shardKey } from '../../storage/log/log-entry.ts'
+import type { Needs } from '../common/context.ts'
+import { callPeer, servedBy } from '../common/peer-calls.ts'
+import { localCoordinator } from './coordinator.ts'
+
+const lookupSchema = s.inline({ transactionalId: s.text, shards: s.list(s.text) })
+const foundSchema = s.inline({
+  /** The current identity. It is absent if the transactional id is unknown. */
+  producer: s.optionalOrUndefined(s.inline({ producerId: s.integer, producerEpoch: s.integer })),
+  /** The id of the open transaction, if there is one. */
+  id: s.optionalOrUndefined(s.text),
+  /** The keys of those shards of the request that have been added to the open transaction. */
+  added: s.list(s.text),
+})
+type Lookup = ValueOf<typeof lookupSchema>
+type Found = ValueOf<typeof foundSchema>
+type CoordinatorContext = Needs<'host' | 'kafka' | 'metadata' | 'replicas'>
+
+/** Returns the transaction under which a batch is to be held in a partition, or a Kafka error code. */
+export type TransactionOf = (
+  header: BatchHeader,
+  shard: PartitionName,
+) => OpenKafkaTransaction | number
+
+export const transactionLookupMethod: PeerMethod<Lookup, Found, CoordinatorContext> = {
+  name: 'kafka-open-transaction',
+  request: lookupSchema,
+  reply: foundSchema,
+  serve: servedBy(lookUpHere),
+}
+
+function homeOf({ metadata }: Needs<'metadata'>): PartitionName | undefined {
+  const topic = kafkaTopicOf(metadata().state)
+  return topic && { topicId: topic.id, partition: 0 }
+}
+
+/** Reads the row after a quorum has confirmed this coordinator. That costs a round trip, but no fsync. */
+function* lookUpHere(
+  context: CoordinatorContext,
+  { transactionalId, shards }: Lookup,
+): Task<Found> {
+  const home = homeOf(context)
+  const replica = home && context.replicas.get(home)
+  const confirmed = yield* waitFor<OffsetsAnswer>((respond) => {
+    if (!replica?.send({ type: 'offsets', at: 'latest', respond }))
+      respond({ error: 'QUORATE_NOT_LEADER' })
+  })
+  if ('error' in confirmed) throw new QuorateError('QUORATE_NOT_LEADER')
+  const row = localCoordinator(context).appliedRow(transactionalId)
+  if (row === undefined) return { added: [] }
+  const { producerId, producerEpoch } = row.state
+  const partitions = new Set<string>(row.open?.partitions.map(shardKey))
+  const added = shards.filter((key) => partitions.has(key))
+  return { producer: { producerId, producerEpoch }, id: row.open?.id, added }
+}
+
+/** Asks the coordinator once for all partitions of a request. If it does not answer, each gets a retriable error. */
+export function* lookUpTransaction(
+  context: Needs<'cluster' | 'metadata' | 'peers'>,
+  transactionalId: string,
+  shards: readonly PartitionName[],
+): Task<TransactionOf> {
+  if (!validKafkaGroupName(transactionalId)) return () => kafkaErrors.INVALID_PRODUCER_ID_MAPPING
+  const unanswered = (): number => kafkaErrors.NOT_ENOUGH_REPLICAS
+  const home = homeOf(context)
+  const node = home && context.cluster.leaders.get(home)?.node
+  if (home === undefined || node === undefined || !context.cluster.isUp(node)) return unanswered
+  const lookup = { transactionalId, shards: shards.map(shardKey) }
+  const outcome = yield* callPeer(context, node, transactionLookupMethod, lookup)
+  if ('error' in outcome) return unanswered
+  const { producer, id } = outcome.value
+  const added = new Set(outcome.value.added)
+  return (header, shard) => {
+    const refusal = identityError(producer, header)
+    if (refusal !== kafkaErrors.NONE) return refusal
+    return id !== undefined && added.has(shardKey(shard))
+      ? { id, home }
+      : kafkaErrors.INVALID_TXN_STATE
+  }
+}

@@ -1,0 +1,101 @@
+// The rules of a participant in Kafka transactions. They differ from those in transaction-rules.ts because a Kafka
+// producer does not say how many batches it will send. Its sequence numbers order them and reveal duplicates instead.
+// This file does no IO.
+
+import { type Chunks, deadlineOf, type PartitionName, type TransactResult } from '@quorate/protocol'
+import { limits } from '../../limits/limits.ts'
+import type { TopicConfig } from '../../metadata/topic-config.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
+import { changeBatch } from '../parts/change-codec.ts'
+import { commits } from '../parts/commits.ts'
+import { weightOf } from '../parts/held-change.ts'
+import { holds } from '../parts/holds.ts'
+import type { CompoundDraft } from './compound-draft.ts'
+import { heldBytesMax, heldBytesOf } from './held-bytes.ts'
+import { judgeRelease } from './transaction-rules.ts'
+
+/** The transaction that the coordinator has found open for a Produce request. */
+export interface OpenKafkaTransaction {
+  readonly id: string
+  readonly home: PartitionName
+}
+
+export type HoldRefusal = Exclude<TransactResult, string>
+
+/**
+ * Holds a batch whose sequence number is the next one, and returns its provisional offset. That is the offset which
+ * the batch gets if nobody else writes to the partition. The entry must have been reserved, and must have the time.
+ */
+export function judgeKafkaHold(
+  { id, home }: OpenKafkaTransaction,
+  batch: Chunks,
+  draft: CompoundDraft,
+  config: TopicConfig,
+): number | HoldRefusal {
+  const table = draft.part(holds)
+  const hold = table.get(id)
+  const isOpen = hold ? !hold.committed && hold.kafka : table.stateOf(id) === 'unknown'
+  const leftMs = deadlineOf(id) - table.passed.nowMs
+  // These errors are retriable. The retry asks the coordinator again, which knows how the transaction has ended.
+  if (!isOpen || leftMs <= 0 || table.passed.has(id)) return later(`transaction ${id} has ended`)
+  if (leftMs > limits.deadlineAheadMsMax)
+    return later(
+      `the deadline is ${leftMs} ms ahead; check the clocks with: quorate cluster status`,
+    )
+  if (table.remembered >= limits.recentTransactionsMax)
+    return later(`the partition remembers ${table.remembered} recent transactions`)
+  if (draft.part(commits).isClosed)
+    return { error: 'QUORATE_UNKNOWN_TOPIC', detail: 'the topic is being deleted' }
+  if (hold === undefined && table.size >= limits.openTransactionsMax)
+    return full(`it has ${table.size} open transactions`)
+  if (table.kafkaBatches >= limits.kafkaHeldBatchesMax)
+    return full(`it holds ${table.kafkaBatches} batches of Kafka transactions`)
+  const heldBytes = heldBytesOf(draft) + weightOf(batch)
+  if (heldBytes > heldBytesMax(config))
+    return full(`it would hold ${heldBytes} bytes, but the limit is ${heldBytesMax(config)}`)
+  const offset = draft.nextOffset + (hold?.kafka?.records ?? 0)
+  draft.add({ kind: 'kafka-hold', id, home, offset, batch: changeBatch(batch) })
+  return offset
+}
+
+/**
+ * Returns an error unless this transaction holds the batch that a duplicate repeats, which is in the entry at `index`.
+ * A client that reuses the sequence numbers of an aborted transaction must not be told that its records are stored.
+ */
+export function unlessHeldAlready(
+  { id }: OpenKafkaTransaction,
+  index: number,
+  end: Pick<BatchAdmission, 'part'>,
+): HoldRefusal | undefined {
+  const table = end.part(holds)
+  const share = table.get(id)?.kafka
+  if (share !== undefined && index >= share.firstIndex) return undefined
+  if (share === undefined && table.stateOf(id) !== 'unknown')
+    return later(`transaction ${id} has ended`)
+  const detail = 'the batch has the sequence number of a batch in an earlier transaction'
+  return { error: 'QUORATE_OUT_OF_ORDER_SEQUENCE', detail }
+}
+
+/**
+ * Commits this partition's share. An empty share is logged too. That refuses a batch which is still on its way, and it
+ * lets the check of a backup tell an empty share from a lost one.
+ */
+export function judgeKafkaRelease(
+  { id, home }: OpenKafkaTransaction,
+  draft: CompoundDraft,
+): TransactResult {
+  const table = draft.part(holds)
+  if (table.stateOf(id) !== 'unknown') return judgeRelease(id, true, draft)
+  if (table.remembered >= limits.recentTransactionsMax)
+    return full(`it remembers ${table.remembered} recent transactions`)
+  draft.add({ kind: 'kafka-empty', id, home })
+  return 'committed'
+}
+
+function later(detail: string): HoldRefusal {
+  return { error: 'QUORATE_OVERLOADED', detail }
+}
+
+function full(detail: string): HoldRefusal {
+  return { error: 'QUORATE_HELD_FULL', detail }
+}

@@ -1,0 +1,343 @@
+// Decides the requests of transactional Kafka producers at the coordinator: epochs and fencing, the partitions and
+// offsets of each open transaction, and its end. It sees changes that are logged but not yet committed, and does no IO.
+// A method that returns a single number returns a Kafka error code. ../held/README.md explains the whole protocol.
+
+import { deadlineOf, heldLimits, type PartitionName, transactionId } from '@quorate/protocol'
+import {
+  groupBy,
+  type KafkaMembership,
+  type KafkaOutcome,
+  type KafkaProducer,
+  type KafkaProducerId,
+} from '@quorate/protocol/private'
+import { kafkaErrors } from '../../api/kafka-errors.ts'
+import { limits } from '../../limits/limits.ts'
+import { required } from '../../observe/invariants.ts'
+import { type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
+import type { Commit, Commits } from '../parts/commits.ts'
+import type { HeldChange } from '../parts/held-change.ts'
+import { type CommittedOffset, stringBytes } from '../parts/kafka-change.ts'
+import {
+  contentsBytes,
+  idStateBytes,
+  pendingBytes,
+  type TransactionalIdState,
+  type TransactionContents,
+} from '../parts/kafka-transaction-change.ts'
+import {
+  mergedOffsets,
+  type TransactionalIdRow,
+  type TransactionalIds,
+} from '../parts/kafka-transactions.ts'
+import { isOutOfReach } from '../parts/passed-deadlines.ts'
+import { ConnectionMarks } from './connection-marks.ts'
+import type { GroupDirectory } from './group-directory.ts'
+
+export interface TransactionDirectoryHost {
+  /** The stored state. Both parts include every change that was passed to `log`. */
+  readonly stored: TransactionalIds
+  readonly commits: Commits
+  readonly groups: Pick<GroupDirectory, 'admitPending' | 'adopt'>
+  /** Logs the changes in one entry. `byteLength` is roughly their size. */
+  log(changes: readonly HeldChange[], byteLength: number): void
+  /** Tells the participants about a commit or an abort, once the entry of the last call of `log` is applied. */
+  announce(decided: Commit, commits: boolean): void
+  isReleasing(id: string): boolean
+  clusterTimeMs(): number
+  logTimeMs(): number
+  /** Returns 32 random bits. */
+  draw(): number
+}
+
+/** A producer, and the number of the connection over which its request has arrived. */
+export interface ProducerOnConnection extends KafkaProducer {
+  readonly connection: number
+}
+
+/** The result of a request whose response waits until the records of the commits in `releasing` are readable. */
+export interface ReleasingOutcome extends KafkaOutcome {
+  readonly releasing?: readonly string[]
+}
+
+const { NONE, INVALID_TXN_STATE, POLICY_VIOLATION } = kafkaErrors
+/** The error after which a client repeats its request over the same connection. */
+const tryAgain = kafkaErrors.COORDINATOR_LOAD_IN_PROGRESS
+/** The last epoch that a producer is given. A deadline may raise it once more, to the largest 16-bit integer. */
+const epochMax = 32_766
+const forgottenAtOnce = 1000
+
+/** Returns an error code unless the producer has the current producer id and epoch of its transactional id. */
+export function identityError(
+  state: KafkaProducerId | undefined,
+  producer: KafkaProducerId,
+): number {
+  if (state?.producerId !== producer.producerId) return kafkaErrors.INVALID_PRODUCER_ID_MAPPING
+  return state.producerEpoch === producer.producerEpoch ? NONE : kafkaErrors.INVALID_PRODUCER_EPOCH
+}
+
+export class TransactionDirectory {
+  readonly #host: TransactionDirectoryHost
+  /** The deadline of each open transaction, by transactional id. */
+  readonly #deadlines = new Map<string, number>()
+  /** For each group, the transactional ids whose open transaction has offsets for it. Invariant: no set is empty. */
+  readonly #pending = new Map<string, Set<string>>()
+  /** Invariant: each key is a stored transactional id. */
+  readonly #marks = new Map<string, ConnectionMarks>()
+  #dueMs = Infinity
+
+  constructor(host: TransactionDirectoryHost) {
+    this.#host = host
+    for (const { name, open } of host.stored.all()) if (open) this.#index(name, open)
+  }
+
+  /** The cluster time before which no deadline passes. */
+  get dueMs(): number {
+    return this.#dueMs
+  }
+
+  /** Returns the partitions for which an open transaction has an offset of this group. */
+  unstable(group: string): Map<ShardKey, PartitionName> {
+    const offsets = [...(this.#pending.get(group) ?? [])]
+      .flatMap((name) => this.#host.stored.get(name)?.open?.offsets ?? [])
+      .filter((each) => each.group === group)
+    return new Map(
+      offsets.map(({ committed: { topicId, partition } }) => [
+        shardKey({ topicId, partition }),
+        { topicId, partition },
+      ]),
+    )
+  }
+
+  /** Handles InitProducerId. `spareProducerId` must never have been used. */
+  init(
+    sender: ProducerOnConnection,
+    timeoutMs: number,
+    spareProducerId: number,
+  ): ReleasingOutcome & KafkaProducerId {
+    const { transactionalId: name, producerId, producerEpoch } = sender
+    const refused = (errorCode: number) => ({ errorCode, producerId: -1, producerEpoch: -1 })
+    if (timeoutMs <= 0 || timeoutMs > heldLimits.timeoutMs)
+      return refused(kafkaErrors.INVALID_TRANSACTION_TIMEOUT)
+    const row = this.#current(name)
+    // Producer ids start at 1. A starting producer sends -1, or 0 if it is @platformatic/kafka.
+    const claimed = producerId > 0 && producerEpoch >= 0 ? { producerId, producerEpoch } : undefined
+    const resumes = claimed !== undefined && identityError(row?.state.resumable, claimed) === NONE
+    if (row && claimed && !resumes && identityError(row.state, claimed) !== NONE)
+      return refused(kafkaErrors.INVALID_PRODUCER_EPOCH)
+    if (row === undefined && !this.#hasRoomForId(name)) return refused(POLICY_VIOLATION)
+    if (row === undefined || !resumes || row.state.producerEpoch > epochMax) {
+      const next =
+        row === undefined || row.state.producerEpoch >= epochMax
+          ? { producerId: spareProducerId, producerEpoch: 0 }
+          : { producerId: row.state.producerId, producerEpoch: row.state.producerEpoch + 1 }
+      const releasing = this.#stillReleasing(row)
+      this.#abort(name, { ...next, resumable: claimed, timeoutMs, outcome: 'none', releasing })
+    }
+    this.#marksOf(name).control(sender.connection)
+    const { state } = required(this.#host.stored.get(name), 'the transactional id is stored')
+    return { ...state, errorCode: NONE }
+  }
+
+  /** Handles AddPartitionsToTxn, and AddOffsetsToTxn, which has no partitions. Either opens a transaction. */
+  add(sender: ProducerOnConnection, partitions: readonly PartitionName[]): number {
+    const row = this.#rowOf(sender)
+    if (typeof row === 'number') return row
+    this.#marksOf(row.name).control(sender.connection)
+    const added = new Map(
+      partitions.map(({ topicId, partition }) => [
+        shardKey({ topicId, partition }),
+        { topicId, partition },
+      ]),
+    )
+    const known = row.open?.partitions ?? []
+    for (const each of known) added.delete(shardKey(each))
+    if (row.open !== undefined && added.size === 0) return NONE
+    if (known.length + added.size > heldLimits.partitions) return POLICY_VIOLATION
+    const id = row.open?.id ?? this.#newId(row.state.timeoutMs)
+    if (id === undefined) return tryAgain
+    return this.#add(row.name, { id, partitions: [...added.values()], offsets: [] })
+  }
+
+  /** Handles TxnOffsetCommit. It stores all of the offsets or none. */
+  addOffsets(
+    sender: ProducerOnConnection & KafkaMembership,
+    group: string,
+    committed: readonly CommittedOffset[],
+  ): number {
+    const row = this.#rowOf(sender)
+    if (typeof row === 'number') return row
+    const isMarked = this.#marksOf(row.name).offsets(sender.connection)
+    if (row.open === undefined) return INVALID_TXN_STATE
+    if (!isMarked) return tryAgain
+    const refusal = this.#host.groups.admitPending(group, sender, committed)
+    if (refusal !== NONE || committed.length === 0) return refusal
+    const offsets = mergedOffsets(
+      [],
+      committed.map((each) => ({ group, committed: each })),
+    )
+    if (pendingBytes(mergedOffsets(row.open.offsets, offsets)) > limits.kafkaPendingOffsetBytesMax)
+      return kafkaErrors.INVALID_COMMIT_OFFSET_SIZE
+    return this.#add(row.name, { id: row.open.id, partitions: [], offsets })
+  }
+
+  /** Handles EndTxn. Without an open transaction, it succeeds if it repeats the last outcome. */
+  end(sender: ProducerOnConnection, commits: boolean): ReleasingOutcome {
+    const row = this.#rowOf(sender)
+    if (typeof row === 'number') return { errorCode: row }
+    const { name, state, open } = row
+    const marks = this.#marksOf(name)
+    const isMarked = marks.control(sender.connection)
+    const outcome = commits ? 'commit' : 'abort'
+    const releasing = this.#stillReleasing(row)
+    if (open === undefined) {
+      if (state.outcome !== outcome) return { errorCode: INVALID_TXN_STATE }
+      if (!commits) marks.aborted()
+      return { errorCode: NONE, releasing: commits ? releasing : [] }
+    }
+    if (!isMarked) return { errorCode: tryAgain }
+    if (!commits) {
+      this.#abort(name, { ...state, outcome, releasing })
+      return { errorCode: NONE }
+    }
+    if (releasing.length >= limits.kafkaUnreleasedCommitsMax) return { errorCode: tryAgain }
+    this.#commit(name, open, { ...state, outcome, releasing: [...releasing, open.id] })
+    return { errorCode: NONE, releasing: [open.id] }
+  }
+
+  /** Aborts the transactions whose deadline has passed. With `isThorough`, it also notices a jump of the clock. */
+  tick(isThorough: boolean): void {
+    const nowMs = this.#host.clusterTimeMs()
+    if (nowMs < this.#dueMs && !isThorough) return
+    for (const name of this.#deadlines.keys()) {
+      const { open } = required(this.#host.stored.get(name), 'an open transaction has a row')
+      if (open && this.#isOver(open.id, nowMs)) this.#current(name)
+    }
+    this.#dueMs = Infinity
+    for (const deadlineMs of this.#deadlines.values())
+      this.#dueMs = Math.min(this.#dueMs, deadlineMs)
+  }
+
+  /** Forgets some of the transactional ids that have not been used for `kafkaTransactionalIdIdleMs`. */
+  forgetIdle(): void {
+    const host = this.#host
+    for (let left = forgottenAtOnce; left > 0; left -= 1) {
+      const row = host.stored.idleFor(limits.kafkaTransactionalIdIdleMs, host.logTimeMs())
+      if (row === undefined || row.open !== undefined) return
+      const { name } = row
+      host.log([{ kind: 'transactional-id', change: { kind: 'forget', name } }], stringBytes(name))
+      this.#marks.delete(name)
+    }
+  }
+
+  /** Returns the sender's row, or an error code if the sender is unknown or fenced. */
+  #rowOf(sender: KafkaProducer): TransactionalIdRow | number {
+    const row = this.#current(sender.transactionalId)
+    const refusal = identityError(row?.state, sender)
+    return row === undefined || refusal !== NONE ? refusal : row
+  }
+
+  /** Returns a row. If its transaction is past the deadline, that is aborted first, and the epoch is raised. */
+  #current(name: string): TransactionalIdRow | undefined {
+    const { stored, commits } = this.#host
+    const nowMs = this.#host.clusterTimeMs()
+    if (commits.passed.nowMs !== nowMs) this.#host.log([{ kind: 'time', nowMs }], 9)
+    const row = stored.get(name)
+    if (row?.open === undefined || !this.#isOver(row.open.id, commits.passed.nowMs)) return row
+    const { producerId, producerEpoch } = row.state
+    const resumable = { producerId, producerEpoch }
+    this.#abort(name, {
+      ...row.state,
+      producerEpoch: producerEpoch + 1,
+      resumable,
+      outcome: 'none',
+    })
+    return stored.get(name)
+  }
+
+  #isOver(id: string, nowMs: number): boolean {
+    return isOutOfReach(id, nowMs) || this.#host.commits.stateOf(id) !== 'open'
+  }
+
+  /**
+   * Returns the id of a new transaction, or undefined if none can be opened at the moment. Either too many outcomes must
+   * be remembered, or the clock has gone back, so that the deadline counts as passed.
+   */
+  #newId(timeoutMs: number): string | undefined {
+    const { commits } = this.#host
+    if (commits.remembered + this.#deadlines.size >= limits.recentTransactionsMax) return undefined
+    const id = transactionId(commits.passed.nowMs + timeoutMs, this.#host.draw)
+    return commits.stateOf(id) === 'open' ? id : undefined
+  }
+
+  #add(name: string, contents: TransactionContents): number {
+    const byteLength = stringBytes(name) + contentsBytes(contents)
+    if (this.#host.stored.byteLength + byteLength > limits.kafkaTransactionBytesMax)
+      return POLICY_VIOLATION
+    this.#host.log(
+      [{ kind: 'transactional-id', change: { kind: 'add', name, contents } }],
+      byteLength,
+    )
+    this.#index(name, contents)
+    return NONE
+  }
+
+  /** Logs the decision, the offsets and the new state in one entry. */
+  #commit(name: string, open: TransactionContents, state: TransactionalIdState): void {
+    const commit = { id: open.id, others: open.partitions }
+    const changes: HeldChange[] = [{ kind: 'commit', ...commit }]
+    for (const [group, pending] of groupBy(open.offsets, (each) => each.group)) {
+      const offsets = pending.map(({ committed }) => committed)
+      changes.push({ kind: 'kafka', change: { kind: 'offsets', group, offsets } })
+      this.#host.groups.adopt(group, offsets)
+    }
+    this.#set(name, state, changes)
+    if (commit.others.length > 0) this.#host.announce(commit, true)
+  }
+
+  /** Logs the new state in one entry with the abort of the open transaction, if there is one. */
+  #abort(name: string, state: TransactionalIdState): void {
+    const open = this.#host.stored.get(name)?.open
+    const isUndecided = open !== undefined && this.#host.commits.stateOf(open.id) === 'open'
+    this.#set(name, state, isUndecided ? [{ kind: 'refuse', id: open.id }] : [])
+    this.#marksOf(name).aborted()
+    if (open !== undefined) this.#host.announce({ id: open.id, others: open.partitions }, false)
+  }
+
+  #set(name: string, state: TransactionalIdState, decision: readonly HeldChange[]): void {
+    const open = this.#host.stored.get(name)?.open
+    this.#host.log(
+      [...decision, { kind: 'transactional-id', change: { kind: 'set', name, state } }],
+      stringBytes(name) + idStateBytes(state) + (open ? contentsBytes(open) : 0),
+    )
+    this.#deadlines.delete(name)
+    for (const { group } of open?.offsets ?? []) {
+      const names = this.#pending.get(group)
+      if (names?.delete(name) && names.size === 0) this.#pending.delete(group)
+    }
+  }
+
+  #index(name: string, { id, offsets }: TransactionContents): void {
+    this.#deadlines.set(name, deadlineOf(id))
+    this.#dueMs = Math.min(this.#dueMs, deadlineOf(id))
+    for (const { group } of offsets)
+      this.#pending.set(group, (this.#pending.get(group) ?? new Set<string>()).add(name))
+  }
+
+  #stillReleasing(row: TransactionalIdRow | undefined): string[] {
+    return (row?.state.releasing ?? []).filter((id) => this.#host.isReleasing(id))
+  }
+
+  #hasRoomForId(name: string): boolean {
+    const { size, byteLength } = this.#host.stored
+    return (
+      size < limits.kafkaTransactionalIdsMax &&
+      byteLength + stringBytes(name) < limits.kafkaTransactionBytesMax
+    )
+  }
+
+  #marksOf(name: string): ConnectionMarks {
+    const marks = this.#marks.get(name) ?? new ConnectionMarks()
+    this.#marks.set(name, marks)
+    return marks
+  }
+}

@@ -1,0 +1,217 @@
+// Tests Kafka transactions through the Kafka door of a simulated node.
+
+import { readBatchHeader, validateBatch } from '@quorate/protocol'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { Login } from '../access/rights-rig.ts'
+import { batchOf } from '../node/client.ts'
+import { TestCluster } from '../node/cluster.ts'
+import { changeLimits } from './mixed-rig.ts'
+import { errorIn } from './topics-rig.ts'
+import { Brokers, TestProducer } from './transactions-rig.ts'
+
+function start(options: object = {}, timeoutMs?: number) {
+  const cluster = TestCluster.ready('kafka-transactions', 1, { kafka: true })
+  onTestFinished(() => expect(cluster.defects).toEqual([]))
+  const native = cluster.client('n1')
+  const topicId = native.create('out', { partitions: 2, ...options })
+  const brokers = new Brokers(cluster)
+  return {
+    cluster,
+    native,
+    topicId,
+    brokers,
+    producer: TestProducer.started(brokers, 'payments', timeoutMs),
+  }
+}
+
+describe('a transaction', () => {
+  test('shows its records and offsets together at its commit, and none after an abort', () => {
+    const { brokers, producer } = start()
+    for (const outcome of ['abort', 'commit'] as const) {
+      producer.send(0, `${outcome} 0`)
+      producer.send(1, `${outcome} 1`)
+      expect([producer.addOffsets(), producer.offset(7)]).toEqual(['NONE', 'NONE'])
+      expect([brokers.values(0), brokers.values(1), brokers.undecided()]).toEqual([[], [], 2])
+      expect([brokers.committed(), brokers.committed(false)]).toEqual([
+        'UNSTABLE_OFFSET_COMMIT',
+        -1,
+      ])
+      expect(producer.end(outcome)).toBe('NONE')
+      expect(brokers.committed()).toBe(outcome === 'commit' ? 7 : -1)
+      expect(brokers.undecided()).toBe(0)
+      expect(producer.end(outcome)).toBe('NONE')
+      expect(producer.end(outcome === 'commit' ? 'abort' : 'commit')).toBe('INVALID_TXN_STATE')
+    }
+    expect([brokers.values(0), brokers.values(1)]).toEqual([['commit 0'], ['commit 1']])
+    const { records } = brokers.leader(0).fetch('out', [0])[0]!
+    expect(validateBatch(records!)).toEqual({ ...readBatchHeader(records!), attributes: 0 })
+  })
+
+  test('holds a repeated batch once, and answers with provisional offsets', () => {
+    const { brokers, producer } = start()
+    producer.add(0)
+    expect([producer.produce(0, ['a', 'b']), producer.produce(0, ['c'])]).toEqual([0, 2])
+    expect(producer.produce(0, ['c'], 2)).toBe(2)
+    brokers.leader(0).produce('out', batchOf({ values: ['plain'] }))
+    producer.end('commit')
+    expect(brokers.values()).toEqual(['plain', 'a', 'b', 'c'])
+  })
+
+  test('refuses a batch for a partition that was not added, and a sequence number of an earlier transaction', () => {
+    const { producer } = start()
+    expect(producer.produce(0, ['a'], 0)).toBe('INVALID_TXN_STATE')
+    expect(producer.add(0, 2)).toBe('OPERATION_NOT_ATTEMPTED')
+    producer.add(1)
+    expect(producer.produce(0, ['a'], 0)).toBe('INVALID_TXN_STATE')
+    producer.send(1, 'a')
+    producer.end('abort')
+    producer.add(1)
+    expect(producer.produce(1, ['b'], 0)).toBe('OUT_OF_ORDER_SEQUENCE_NUMBER')
+  })
+
+  test('refuses the offsets of a member that its group does not know', () => {
+    const { producer } = start()
+    expect(producer.offset(1)).toBe('INVALID_TXN_STATE')
+    producer.addOffsets()
+    expect(producer.offset(1, undefined, { memberId: 'zombie', generationId: 3 })).toBe(
+      'ILLEGAL_GENERATION',
+    )
+  })
+
+  test('cannot be decided by a native client that knows its id', () => {
+    const { brokers, native, producer, topicId } = start()
+    producer.send(0, 'a')
+    const [{ id }] = native.call('txn-list', undefined).transactions
+    const client = new Login('', 'n1', native)
+    for (const kind of ['drop', 'release'] as const)
+      expect(client.transact(topicId, { kind, id })).toEqual(['QUORATE_INVALID_REQUEST'])
+    const home = { topicId, partition: 0 }
+    expect(client.transact(topicId, { kind: 'kafka-release', id, home })).toEqual([
+      'QUORATE_PERMISSION',
+    ])
+    expect(native.call('txn-decide', undefined, { id, decision: 'rollback' }).error.code).toBe(
+      'QUORATE_INVALID_ARGUMENT',
+    )
+    producer.end('commit')
+    expect(brokers.values()).toEqual(['a'])
+  })
+
+  test('is refused beyond its limits', () => {
+    const { brokers, producer } = start()
+    changeLimits({
+      kafkaHeldBatchesMax: 1,
+      kafkaTransactionalIdsMax: 1,
+      kafkaPendingOffsetBytesMax: 10,
+    })
+    producer.send(0, 'a')
+    expect(producer.produce(0, ['b'])).toBe('POLICY_VIOLATION')
+    expect(producer.offset(1)).toBe('INVALID_COMMIT_OFFSET_SIZE')
+    expect(new TestProducer(brokers, 'second').init()).toBe('POLICY_VIOLATION')
+    expect(new TestProducer(brokers, 'payments', 300_001).init()).toBe(
+      'INVALID_TRANSACTION_TIMEOUT',
+    )
+    expect(new TestProducer(brokers, 'x'.repeat(256)).init()).toBe('INVALID_REQUEST')
+  })
+})
+
+describe('fencing', () => {
+  test('a new producer aborts the transaction of the old one, which can do nothing more', () => {
+    const { brokers, producer: zombie } = start()
+    zombie.send(0, 'zombie')
+    zombie.offset(5)
+    const next = TestProducer.started(brokers)
+    expect(next.identity).toEqual({ ...zombie.identity, producerEpoch: 1 })
+    next.send(0, 'next')
+    expect(zombie.produce(0, ['late'])).toBe('INVALID_PRODUCER_EPOCH')
+    expect(zombie.end('commit', undefined, 1)).toBe('INVALID_PRODUCER_EPOCH')
+    expect(new Set([zombie.add(1), zombie.end('commit'), zombie.init()])).toEqual(
+      new Set(['PRODUCER_FENCED']),
+    )
+    expect(next.end('commit')).toBe('NONE')
+    expect([brokers.values(), brokers.committed()]).toEqual([['next'], -1])
+  })
+
+  test('the deadline aborts a transaction, and its producer may ask for the next epoch', () => {
+    const { brokers, cluster, producer } = start({}, 1000)
+    producer.send(0, 'slow')
+    producer.offset(5)
+    cluster.pass(1100)
+    expect([brokers.undecided(), brokers.committed()]).toEqual([0, -1])
+    expect(producer.end('commit')).toBe('PRODUCER_FENCED')
+    const old = producer.identity
+    expect([producer.init(old), producer.init(old)]).toEqual(['NONE', 'NONE'])
+    expect(producer.identity.producerEpoch).toBe(1)
+    producer.send(0, 'quick')
+    producer.end('commit')
+    expect(brokers.values()).toEqual(['quick'])
+  })
+
+  test('an idle transactional id is forgotten, and then gets a new producer id', () => {
+    const { cluster, producer } = start()
+    changeLimits({ kafkaTransactionalIdIdleMs: 1 })
+    const { producerId } = producer.identity
+    cluster.pass(11_000)
+    expect([producer.add(0), producer.init()]).toEqual(['INVALID_PRODUCER_ID_MAPPING', 'NONE'])
+    expect(producer.identity.producerId).not.toBe(producerId)
+  })
+})
+
+describe('a late request on an abandoned connection', () => {
+  test.each(['commit', 'abort'] as const)('cannot %s the next transaction', (late) => {
+    const { brokers, producer } = start()
+    const abandoned = producer.control
+    producer.send(0, 'first')
+    producer.control = brokers.coordinator()
+    expect([producer.end(late), producer.end(late)]).toEqual([
+      'COORDINATOR_LOAD_IN_PROGRESS',
+      'NONE',
+    ])
+    producer.send(0, 'second')
+    expect(producer.end(late, abandoned)).toBe('COORDINATOR_LOAD_IN_PROGRESS')
+    expect(brokers.undecided()).toBe(1)
+  })
+
+  test('cannot add its offsets to the transaction after an abort', () => {
+    const { brokers, producer } = start()
+    const abandoned = brokers.coordinator()
+    producer.addOffsets()
+    expect([producer.offset(1, abandoned), producer.offset(1, abandoned)]).toEqual([
+      'COORDINATOR_LOAD_IN_PROGRESS',
+      'NONE',
+    ])
+    producer.end('abort')
+    producer.send(0, 'a')
+    expect(producer.offset(2, abandoned)).toBe('COORDINATOR_LOAD_IN_PROGRESS')
+    producer.end('commit')
+    expect(brokers.committed()).toBe(-1)
+  })
+})
+
+describe('the end offset', () => {
+  const askEnd = (brokers: Brokers, isolationLevel: number) => {
+    const client = brokers.leader(0)
+    const topics = [{ name: 'out', partitions: [{ partitionIndex: 0, timestamp: -1 }] }]
+    const pending = client.ask('ListOffsets', { isolationLevel, topics })
+    brokers.cluster.pass(300)
+    return () => pending.response?.topics[0]?.partitions[0]
+  }
+
+  test('of a compacted topic waits for the transactions that were open at a read_uncommitted query', () => {
+    const { brokers, cluster, producer } = start({ cleanupPolicy: 'compact' })
+    producer.send(0, 'a')
+    const [end, committedEnd] = [askEnd(brokers, 0), askEnd(brokers, 1)]
+    expect([end(), committedEnd()?.offset]).toEqual([undefined, 0])
+    TestProducer.started(brokers, 'later').send(0, 'b')
+    producer.end('commit')
+    cluster.pass(200)
+    expect(end()?.offset).toBe(1)
+    changeLimits({ kafkaBarrierWaitMs: 200 })
+    expect(errorIn(askEnd(brokers, 0)())).toBe('LEADER_NOT_AVAILABLE')
+  })
+
+  test('of any other topic does not wait', () => {
+    const { brokers, producer } = start()
+    producer.send(0, 'a')
+    expect(askEnd(brokers, 0)()?.offset).toBe(0)
+  })
+})
