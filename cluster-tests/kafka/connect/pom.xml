@@ -1,4 +1,4 @@
-<!-- Kafka Connect and MirrorMaker 2. They have their own class path, because connectors of 4.3 do not run on 4.4. -->
+<!-- Kafka Connect, MirrorMaker 2 and Debezium. They have their own class path, because connectors of 4.3 do not run on 4.4. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>quorate</groupId>
@@ -27,6 +27,11 @@
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-mirror</artifactId>
       <version>${kafka.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>io.debezium</groupId>
+      <artifactId>debezium-connector-postgres</artifactId>
+      <version>3.7.1.Final</version>
     </dependency>
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>

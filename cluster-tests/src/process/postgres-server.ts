@@ -28,6 +28,7 @@ export class PostgresServer implements AsyncDisposable {
   readonly #password: string
   readonly #folder = temporaryFolder('postgres')
   readonly #pools: Pool[] = []
+  #settings: readonly string[] = []
   #child: ChildProcess | undefined
 
   private constructor(port: number, password: string = randomUUID()) {
@@ -35,9 +36,11 @@ export class PostgresServer implements AsyncDisposable {
     this.#password = password
   }
 
-  static async start(): Promise<PostgresServer> {
+  /** Each of the `settings` has the form `name=value`. */
+  static async start(settings: readonly string[] = []): Promise<PostgresServer> {
     if (programs === undefined) throw new Error(missing)
     const server = new PostgresServer(await freePort())
+    server.#settings = settings
     await server.#start(programs).catch(async (error: unknown) => {
       await server.stop()
       throw error
@@ -121,6 +124,7 @@ export class PostgresServer implements AsyncDisposable {
     const options = { ...ownerOfServer(), cwd: this.#folder, env: { LC_ALL: 'C' } }
     // Nothing here cuts its power, so it need not sync.
     const words = ['-D', 'data', '-h', '127.0.0.1', '-p', String(this.port), '-k', '', '-F']
+    words.push(...this.#settings.map((setting) => `--${setting}`))
     const child = spawn(join(programs!, 'postgres'), words, options)
     this.#child = child
     ownProcess(child.pid!)

@@ -1,14 +1,16 @@
-// Runs Kafka Connect and MirrorMaker 2 with the configurations of docs/guides/kafka.md. Java processes start slowly,
-// so both run side by side on one cluster, and go through the same restarts.
+// Runs Kafka Connect, Debezium and MirrorMaker 2 with the configurations of docs/guides/kafka.md. Java processes start
+// slowly, so all run side by side on one cluster, and go through the same restarts.
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '@quorate/node/mesh/free-ports.io'
-import { LocalNode, waitUntil } from 'quorate/laboratory'
+import type { LocalNode } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
-import { kafkaFolder, shortRunOptions, startKafka } from '../../../src/kafka/apache-kafka.ts'
+import { kafkaFolder, startKafka } from '../../../src/kafka/apache-kafka.ts'
 import { killServers } from '../../../src/process/servers.ts'
-import { plannedCluster } from '../../process/support.ts'
+import { plannedCluster, stoppedAfterwards } from '../../process/support.ts'
 import { brokersOf, KafkaInspector } from '../../support/kafka/admin.ts'
+import { ChangingTable, changeOf } from '../../support/kafka/changing-table.ts'
+import { javaTimeoutMs, startJava, untilJava } from '../../support/kafka/java-program.ts'
 import { drainGroup, numbered, readTopic, writeTopic } from '../../support/kafka/kcat.ts'
 import { needs } from '../../support/needs.ts'
 import { block } from '../../support/page-blocks.ts'
@@ -19,6 +21,11 @@ interface Destination {
   readonly inspector: KafkaInspector
 }
 
+interface ConnectWorker {
+  readonly worker: LocalNode
+  addConnector(name: string, config: object): Promise<unknown>
+}
+
 interface Pipeline {
   readonly worker: LocalNode
   /** Feeds in new values, and checks that all values so far have arrived and that their offsets are committed. */
@@ -27,25 +34,16 @@ interface Pipeline {
 
 const classPath = join(kafkaFolder, '../kafka-connect/libs/*')
 const retentionMs = 3 * 24 * 3_600_000
-const timeoutMs = 180_000
 const configuration = (words: string): string => block('docs/guides/kafka.md', words)
 
 function startWorker(to: Destination, mainClass: string, properties: string): LocalNode {
-  const data = join(to.folder, mainClass)
-  const file = `${data}.properties`
+  const file = join(to.folder, `${mainClass}.properties`)
   writeFileSync(file, properties.replace('127.0.0.1:9092', to.brokers))
-  const javaOptions = [...shortRunOptions, '-Dlog4j2.level=WARN', '-cp', classPath]
-  const command = ['java', ...javaOptions, `org.apache.kafka.connect.${mainClass}`, file]
-  const environment = { PATH: process.env['PATH'] ?? '' }
-  const worker = new LocalNode({ id: mainClass, address: '', http: '', data, command, environment })
-  worker.start()
-  onTestFinished(() => killServers([worker]))
-  return worker
+  return startJava(to.folder, mainClass, classPath, [`org.apache.kafka.connect.${mainClass}`, file])
 }
 
-function until(worker: LocalNode, what: string, condition: () => Promise<boolean>) {
-  const explain = () => worker.lastWords().slice(-8000)
-  return waitUntil(what, condition, { timeoutMs, everyMs: 500, explain })
+function until<Value>(worker: LocalNode, what: string, condition: () => Promise<Value | false>) {
+  return untilJava<Value>([worker], what, condition)
 }
 
 /** Returns the latest offsets that a source connector has stored. It resumes from them after a restart. */
@@ -58,22 +56,14 @@ async function sourceOffsets<Offset>(to: Destination, topic: string, connector: 
   return [...latest.values()]
 }
 
-/** Copies the lines of one file to another through a topic, with a source and a sink connector. */
-async function startConnect(to: Destination): Promise<Pipeline> {
+async function startConnect(to: Destination): Promise<ConnectWorker> {
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
   const properties = configuration('group.id=connect').replace('127.0.0.1:8083', address)
   // These settings only save time. By default, a worker scans all jars, and commits once a minute.
   const faster = 'plugin.discovery=service_load\noffset.flush.interval.ms=1000\n'
   const worker = startWorker(to, 'cli.ConnectDistributed', properties + faster)
-  const [input, output] = [join(to.folder, 'input.txt'), join(to.folder, 'output.txt')]
-  writeFileSync(input, '')
-  await to.inspector.createTopics(['lines'], 1, 3)
-  const connectors = {
-    source: { 'connector.class': 'FileStreamSource', file: input, topic: 'lines' },
-    sink: { 'connector.class': 'FileStreamSink', file: output, topics: 'lines' },
-  }
-  for (const [name, config] of Object.entries(connectors)) {
-    await until(worker, `the worker accepts the ${name} connector`, async () => {
+  const addConnector = (name: string, config: object) =>
+    until(worker, `the worker accepts the connector ${name}`, async () => {
       const response = await fetch(`http://${address}/connectors/${name}/config`, {
         method: 'PUT',
         headers: { 'content-type': 'application/json' },
@@ -82,7 +72,21 @@ async function startConnect(to: Destination): Promise<Pipeline> {
       if (!response.ok) throw new Error(await response.text())
       return true
     })
-  }
+  return { worker, addConnector }
+}
+
+/** Copies the lines of one file to another through a topic, with a source and a sink connector. */
+async function startFileCopy(to: Destination, connect: ConnectWorker): Promise<Pipeline> {
+  const { worker, addConnector } = connect
+  const [input, output] = [join(to.folder, 'input.txt'), join(to.folder, 'output.txt')]
+  writeFileSync(input, '')
+  await to.inspector.createTopics(['lines'], 1, 3)
+  await addConnector('source', {
+    'connector.class': 'FileStreamSource',
+    file: input,
+    topic: 'lines',
+  })
+  await addConnector('sink', { 'connector.class': 'FileStreamSink', file: output, topics: 'lines' })
   const all: string[] = []
   const carry = async (values: readonly string[]) => {
     all.push(...values)
@@ -97,6 +101,40 @@ async function startConnect(to: Destination): Promise<Pipeline> {
     // A source that had lost its offset would have sent the earlier lines again.
     expect(await readTopic(to.brokers, 'lines')).toEqual(all)
     expect([...new Set(readFileSync(output, 'utf8').trimEnd().split('\n'))]).toEqual(all)
+  }
+  return { worker, carry }
+}
+
+/** Streams a table that keeps changing during all restarts. Its `carry` checks those changes, and ignores the values. */
+async function startDebezium(to: Destination, connect: ConnectWorker): Promise<Pipeline> {
+  const { worker, addConnector } = connect
+  const table = stoppedAfterwards(await ChangingTable.create())
+  const { PGPORT, PGUSER, PGPASSWORD, PGDATABASE } = table.server.environment
+  await addConnector('shop', {
+    ...JSON.parse(configuration('io.debezium')),
+    'database.port': PGPORT,
+    'database.user': PGUSER,
+    'database.password': PGPASSWORD,
+    'database.dbname': PGDATABASE,
+  })
+  // Debezium delivers at least once, and follows each deletion with a tombstone.
+  const streamed = async () => {
+    const events = await readTopic(to.brokers, 'shop.public.invoices')
+    return [...new Set(events.filter((event) => event !== '').map(changeOf))]
+  }
+  await until(worker, 'Debezium has taken its snapshot', async () => (await streamed()).length > 0)
+  table.startChanging()
+  const carry = async () => {
+    const next = table.changes.length
+    const changes = await until(worker, 'Debezium has streamed a new change', async () => {
+      const all = await streamed()
+      return all.includes(table.changes[next]!) && all
+    })
+    expect(changes.slice(0, next + 1)).toEqual(table.changes.slice(0, next + 1))
+    await until(worker, 'Debezium has stored an offset after its snapshot', async () => {
+      const [stored] = await sourceOffsets<{ snapshot?: unknown }>(to, 'connect-offsets', 'shop')
+      return stored !== undefined && stored.snapshot === undefined
+    })
   }
   return { worker, carry }
 }
@@ -139,19 +177,24 @@ async function startMirror(to: Destination): Promise<Pipeline> {
 
 async function stopGracefully(worker: LocalNode): Promise<void> {
   worker.signal('SIGTERM')
-  await worker.ended(timeoutMs)
+  await worker.ended(javaTimeoutMs)
 }
 
-test('Kafka Connect and MirrorMaker 2 continue after a restart of their workers and of all nodes', {
-  ...needs('kafka', 'kafka-clients'),
+test('Kafka Connect, Debezium and MirrorMaker 2 continue after a restart of their workers and of all nodes', {
+  ...needs('kafka', 'kafka-clients', 'postgres'),
   timeout: 600_000,
 }, async () => {
   const cluster = await plannedCluster({ kafka: true })
   const brokers = brokersOf(cluster)
   const inspector = new KafkaInspector(brokers)
   const to = { folder: cluster.folder, brokers, inspector }
-  const pipelines = await Promise.all([startConnect(to), startMirror(to)])
-  const workers = pipelines.map(({ worker }) => worker)
+  const connect = await startConnect(to)
+  const pipelines = await Promise.all([
+    startFileCopy(to, connect),
+    startDebezium(to, connect),
+    startMirror(to),
+  ])
+  const workers = [...new Set(pipelines.map(({ worker }) => worker))]
   const carry = (name: string) =>
     Promise.all(pipelines.map((pipeline) => pipeline.carry(numbered(name, 100))))
   await carry('first')
