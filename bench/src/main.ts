@@ -46,6 +46,7 @@ const usage = `npm run bench -- WHAT [options]
                 kafka: any of quorate, kafka and kafka-flush (default all)
                 fabric: any of fabric, direct and jetstream (default all)
   --parts A,B   peers and fabric: any of latency, load, drain and kill (default all)
+                kafka: any of records and transactions (default all)
                 cost: any of 200, 1000, load and drain (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
                 console: any of one, many and wide (default all)

@@ -25,8 +25,11 @@ export const figureTitles = {
 export const allTitles = {
   toolProduced: ['ProducerPerformance', 'records/s'],
   toolConsumed: ['ConsumerPerformance, after joining the group', 'records/s'],
+  loneTransactions: ['Transactions of 1 producer', 'transactions/s'],
+  parallelTransactions: ['Transactions of 16 producers', 'transactions/s'],
   ...figureTitles,
   cpuPerConsumed: ['CPU of all servers per consumed record', 'µs'],
+  cpuPerTransaction: ['CPU of all servers per transaction, with 16 producers', 'ms'],
 } as const
 
 export type Figure = keyof typeof allTitles

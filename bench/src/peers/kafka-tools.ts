@@ -1,18 +1,18 @@
-// The `kafka` benchmark runs Kafka's own ProducerPerformance and ConsumerPerformance against quorate and Kafka in turn.
-// All runs share one JVM. A new JVM would spend most of a short run compiling, which makes all brokers look alike.
-import { spawn } from 'node:child_process'
+// The `kafka` benchmark runs Kafka's own ProducerPerformance and ConsumerPerformance against quorate and Kafka in turn,
+// and commits transactions with Kafka's Java producer.
 import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
-import { javaCommand, kafkaVersion } from '@quorate/cluster-tests'
+import { kafkaVersion } from '@quorate/cluster-tests'
 import { chosen } from '../chosen.ts'
 import { cpuSeconds } from '../process-usage.ts'
 import type { BenchmarkResult } from '../report.ts'
 import { type Figures, summary } from './figures.ts'
+import { JavaRunner } from './java-runner.ts'
+import { commitTransactions } from './kafka-transactions.ts'
 import { type PeersOptions, takeTurns, untilQuiet } from './peers.ts'
 import { type BenchmarkTopic, recordValue } from './system.ts'
-import { javaOptions, kafka } from './systems/kafka.ts'
+import { kafka } from './systems/kafka.ts'
 import { quorateForKafka } from './systems/quorate.ts'
 
 export interface KafkaToolsOptions extends PeersOptions {
@@ -22,6 +22,8 @@ export interface KafkaToolsOptions extends PeersOptions {
 
 /** Consuming is much faster than producing, so this many groups read the topic, one after another. */
 const groups = 3
+const producerTool = 'org.apache.kafka.tools.ProducerPerformance'
+const consumerTool = 'org.apache.kafka.tools.ConsumerPerformance'
 
 export async function kafkaTools(options: KafkaToolsOptions): Promise<BenchmarkResult> {
   const known = [quorateForKafka, kafka(false), kafka(true)]
@@ -31,17 +33,25 @@ export async function kafkaTools(options: KafkaToolsOptions): Promise<BenchmarkR
     options.systems,
   )
   const compared = known.filter(({ name }) => names.includes(name))
+  const parts = chosen('part', ['records', 'transactions'], options.parts)
   kafka(false).checkInstalled?.()
   // With `--record-size`, the producer would draw every byte at random, and take that CPU time from the brokers.
   const payloadFile = join(options.dataFolder, 'payload')
   writeFileSync(payloadFile, recordValue)
-  using tools = new ToolRunner()
+  using tools = new JavaRunner('ToolRunner.java')
+  using producers = new JavaRunner('TransactionRunner.java')
   const systems = await takeTurns(compared, options, async (topic, pids, isWarmUp) => {
-    const run = { tools, topic, pids, records: options.records }
-    const produced = await produce(run, payloadFile)
-    if (isWarmUp) await consumeInSmallFetches(run)
-    await untilQuiet(pids, 2)
-    return { ...produced, ...(await consume(run)) }
+    const figures: Figures = {}
+    if (parts.includes('records')) {
+      const run = { tools, topic, pids, records: options.records }
+      Object.assign(figures, await produce(run, payloadFile))
+      if (isWarmUp) await consumeInSmallFetches(run)
+      await untilQuiet(pids, 2)
+      Object.assign(figures, await consume(run))
+    }
+    if (parts.includes('transactions'))
+      Object.assign(figures, await commitTransactions(producers, topic, pids, options.seconds))
+    return figures
   })
   const references = systems.filter(({ name }) => name !== quorateForKafka.name)
   const place = `The servers of one system share the machine with the tools of Kafka ${kafkaVersion()}. The Node.js clients only manage the topics.`
@@ -49,7 +59,7 @@ export async function kafkaTools(options: KafkaToolsOptions): Promise<BenchmarkR
 }
 
 interface Run {
-  readonly tools: ToolRunner
+  readonly tools: JavaRunner
   readonly topic: BenchmarkTopic
   readonly pids: readonly number[]
   readonly records: number
@@ -58,7 +68,8 @@ interface Run {
 async function produce(run: Run, payloadFile: string): Promise<Figures> {
   const { tools, topic, pids, records } = run
   const cpu = cpuSeconds(pids)
-  const lines = await tools.run('ProducerPerformance', [
+  const lines = await tools.run([
+    producerTool,
     ...commonArguments(run),
     ...['--throughput', '-1', '--payload-file', payloadFile],
   ])
@@ -74,7 +85,7 @@ async function consume(run: Run): Promise<Figures> {
   let seconds = 0
   for (let group = 0; group < groups; group += 1) {
     const words = [...commonArguments(run), '--group', randomUUID()]
-    seconds += fetchSeconds(await tools.run('ConsumerPerformance', words), records)
+    seconds += fetchSeconds(await tools.run([consumerTool, ...words]), records)
   }
   const consumed = groups * records
   return { toolConsumed: consumed / seconds, cpuPerConsumed: (1e6 * cpu()) / consumed }
@@ -83,7 +94,7 @@ async function consume(run: Run): Promise<Figures> {
 /** A measured run sends each server only a few dozen fetches, which are too few for its compiler to optimize them. */
 async function consumeInSmallFetches(run: Run): Promise<void> {
   const words = [...commonArguments(run), '--group', randomUUID(), '--fetch-size', '32768']
-  fetchSeconds(await run.tools.run('ConsumerPerformance', words), run.records)
+  fetchSeconds(await run.tools.run([consumerTool, ...words]), run.records)
 }
 
 function commonArguments({ topic, records }: Run): string[] {
@@ -105,40 +116,4 @@ export function fetchSeconds(lines: readonly string[], records: number): number 
   const column = (name: string): number => Number(lines.at(-1)?.split(', ')[names.indexOf(name)])
   if (column('data.consumed.in.nMsg') >= records) return column('fetch.time.ms') / 1000
   throw new Error(`The consumer did not read ${records} records: ${lines.at(-1)}`)
-}
-
-/** The JVM that runs ToolRunner.java. */
-class ToolRunner implements Disposable {
-  readonly #child
-  readonly #output: AsyncIterator<string>
-  #isRunning = false
-
-  constructor() {
-    const source = join(import.meta.dirname, 'ToolRunner.java')
-    const [java = '', ...words] = javaCommand(source, [], [...javaOptions, '-Duser.language=en'])
-    this.#child = spawn(java, words, { stdio: ['pipe', 'pipe', 'inherit'] })
-    // If the JVM has exited, `run` reports that when its output ends.
-    this.#child.stdin.on('error', () => {})
-    this.#output = createInterface(this.#child.stdout)[Symbol.asyncIterator]()
-  }
-
-  /** Runs a tool, and returns the lines that it has printed. */
-  async run(tool: string, words: readonly string[]): Promise<string[]> {
-    if (this.#isRunning) throw new Error(`${tool} cannot run, because an earlier tool has failed.`)
-    this.#isRunning = true
-    this.#child.stdin.write(`${[`org.apache.kafka.tools.${tool}`, ...words].join('\t')}\n`)
-    const lines: string[] = []
-    for (;;) {
-      const { done, value } = await this.#output.next()
-      if (done) throw new Error(`The JVM exited during ${tool}. ${lines.join(' ')}`)
-      if (value === 'END') break
-      lines.push(value)
-    }
-    this.#isRunning = false
-    return lines
-  }
-
-  [Symbol.dispose](): void {
-    this.#child.kill('SIGKILL')
-  }
 }

@@ -88,7 +88,7 @@ export async function compare(
 
 /**
  * Runs another workload than that of `compare`. To warm up, each system repeats it for the warm-up time, and for up to
- * three times as long while its CPU time per record still falls by more than a twentieth.
+ * three times as long while its CPU time per record or transaction still falls by more than a twentieth.
  */
 export async function takeTurns(
   compared: readonly System[],
@@ -100,13 +100,13 @@ export async function takeTurns(
   const repeatUntilWarm = async (entrant: Entrant): Promise<void> => {
     const startedMs = performance.now()
     for (let lowest = Number.POSITIVE_INFINITY; ; ) {
-      const { cpuPerRecord = 0 } = await withTopic(entrant, (topic, pids) =>
-        work(topic, pids, true),
-      )
-      progress(`warm-up, ${entrant.system.name}: cpuPerRecord ${figureText(cpuPerRecord)}`)
-      const secondsMax = cpuPerRecord < 0.95 * lowest ? 3 * warmUpSeconds : warmUpSeconds
+      const figures = await withTopic(entrant, (topic, pids) => work(topic, pids, true))
+      const name = 'cpuPerRecord' in figures ? 'cpuPerRecord' : 'cpuPerTransaction'
+      const cpu = figures[name] ?? 0
+      progress(`warm-up, ${entrant.system.name}: ${name} ${figureText(cpu)}`)
+      const secondsMax = cpu < 0.95 * lowest ? 3 * warmUpSeconds : warmUpSeconds
       if (performance.now() - startedMs >= 1000 * secondsMax) return
-      lowest = Math.min(lowest, cpuPerRecord)
+      lowest = Math.min(lowest, cpu)
     }
   }
   try {
