@@ -83,6 +83,10 @@ const prerequisites = {
     advice:
       'Apache Kafka is not installed. Install Java 17, Maven and Go, then run .ci/install kafka.',
   },
+  javac: {
+    isMet: () => pathOf('javac') !== undefined,
+    advice: `The Java compiler is not installed. ${apt('default-jdk-headless')}`,
+  },
   'kafka-clients': {
     isMet: areKafkaClientsInstalled,
     advice:

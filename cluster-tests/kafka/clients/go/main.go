@@ -16,18 +16,19 @@ import (
 func main() {
 	role, brokers, topic := os.Args[1], strings.Split(os.Args[2], ","), os.Args[3]
 	sarama.Logger = log.Default()
-	if role == "produce" {
+	switch role {
+	case "produce":
 		produce(brokers, topic)
-	} else {
+	case "transact":
+		transact(brokers, topic)
+	default:
 		consume(brokers, topic)
 	}
 }
 
 func produce(brokers []string, topic string) {
 	producer, err := sarama.NewSyncProducer(brokers, nil)
-	if err != nil {
-		log.Fatal(err)
-	}
+	exitOn(err)
 	defer producer.Close()
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		value := sarama.StringEncoder(lines.Text())
@@ -40,11 +41,39 @@ func produce(brokers []string, topic string) {
 	}
 }
 
-func consume(brokers []string, topic string) {
-	group, err := sarama.NewConsumerGroup(brokers, topic, sarama.NewConfig())
+func transact(brokers []string, topic string) {
+	config := sarama.NewConfig()
+	config.Producer.Transaction.ID = "sarama"
+	// sarama refuses a transactional id without these settings.
+	config.Producer.Idempotent = true
+	config.Producer.RequiredAcks = sarama.WaitForAll
+	config.Producer.Return.Successes = true
+	config.Net.MaxOpenRequests = 1
+	producer, err := sarama.NewSyncProducer(brokers, config)
+	exitOn(err)
+	defer producer.Close()
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		exitOn(producer.BeginTxn())
+		value := sarama.StringEncoder(lines.Text())
+		_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: topic, Key: value, Value: value})
+		exitOn(err)
+		if strings.HasPrefix(lines.Text(), "abort") {
+			exitOn(producer.AbortTxn())
+		} else {
+			exitOn(producer.CommitTxn())
+		}
+	}
+}
+
+func exitOn(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}
+}
+
+func consume(brokers []string, topic string) {
+	group, err := sarama.NewConsumerGroup(brokers, topic, sarama.NewConfig())
+	exitOn(err)
 	// Consume returns at the end of each session, so sarama's manual calls it in a loop.
 	for {
 		if err := group.Consume(context.Background(), []string{topic}, printer{}); err != nil {

@@ -21,3 +21,12 @@ export async function sendLines(send) {
     )
   }
 }
+
+/** Sends each line of the standard input in a transaction. `begin` returns an object with `commit` and `abort`. */
+export async function transactLines(begin, send) {
+  for await (const value of createInterface({ input: process.stdin })) {
+    const transaction = await begin()
+    await send(transaction, value)
+    await (value.startsWith('abort') ? transaction.abort() : transaction.commit())
+  }
+}

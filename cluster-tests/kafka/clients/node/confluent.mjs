@@ -1,5 +1,5 @@
 // Produces or consumes with @confluentinc/kafka-javascript and its default settings.
-import { brokers, library, role, sendLines, settings, topic } from './common.mjs'
+import { brokers, library, role, sendLines, settings, topic, transactLines } from './common.mjs'
 
 const { Kafka, ErrorCodes } = library('@confluentinc/kafka-javascript', 'peers/clients').KafkaJS
 const kafka = new Kafka({ 'bootstrap.servers': brokers.join(','), ...settings })
@@ -8,6 +8,14 @@ if (role === 'produce') {
   const producer = kafka.producer()
   await producer.connect()
   await sendLines((value) => producer.send({ topic, messages: [{ key: value, value }] }))
+  await producer.disconnect()
+} else if (role === 'transact') {
+  const producer = kafka.producer({ 'transactional.id': 'confluent-javascript' })
+  await producer.connect()
+  await transactLines(
+    () => producer.transaction(),
+    (transaction, value) => transaction.send({ topic, messages: [{ key: value, value }] }),
+  )
   await producer.disconnect()
 } else {
   const consumer = kafka.consumer({

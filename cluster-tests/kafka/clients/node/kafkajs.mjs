@@ -1,5 +1,5 @@
 // Produces or consumes with kafkajs and its default settings.
-import { brokers, library, role, sendLines, settings, topic } from './common.mjs'
+import { brokers, library, role, sendLines, settings, topic, transactLines } from './common.mjs'
 
 const { Kafka } = library('kafkajs')
 const kafka = new Kafka({ brokers, ...settings })
@@ -8,6 +8,14 @@ if (role === 'produce') {
   const producer = kafka.producer()
   await producer.connect()
   await sendLines((value) => producer.send({ topic, messages: [{ key: value, value }] }))
+  await producer.disconnect()
+} else if (role === 'transact') {
+  const producer = kafka.producer({ transactionalId: 'kafkajs' })
+  await producer.connect()
+  await transactLines(
+    () => producer.transaction(),
+    (transaction, value) => transaction.send({ topic, messages: [{ key: value, value }] }),
+  )
   await producer.disconnect()
 } else {
   const consumer = kafka.consumer({ groupId: topic })

@@ -1,5 +1,5 @@
 // Produces or consumes with @platformatic/kafka and its default settings.
-import { brokers, library, role, sendLines, settings, topic } from './common.mjs'
+import { brokers, library, role, sendLines, settings, topic, transactLines } from './common.mjs'
 
 const { Consumer, Producer, stringSerializers } = library('@platformatic/kafka')
 const options = { clientId: 'platformatic', bootstrapBrokers: brokers, ...settings }
@@ -7,6 +7,14 @@ const options = { clientId: 'platformatic', bootstrapBrokers: brokers, ...settin
 if (role === 'produce') {
   const producer = new Producer({ ...options, serializers: stringSerializers })
   await sendLines((value) => producer.send({ messages: [{ topic, key: value, value }] }))
+  await producer.close()
+} else if (role === 'transact') {
+  const identity = { idempotent: true, transactionalId: 'platformatic' }
+  const producer = new Producer({ ...options, ...identity, serializers: stringSerializers })
+  await transactLines(
+    () => producer.beginTransaction(),
+    (transaction, value) => transaction.send({ messages: [{ topic, key: value, value }] }),
+  )
   await producer.close()
 } else {
   const consumer = new Consumer({ ...options, groupId: topic })

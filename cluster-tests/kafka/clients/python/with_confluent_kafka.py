@@ -28,6 +28,19 @@ def produce():
     producer.flush()
 
 
+def transact():
+    producer = Producer({**settings, "transactional.id": "confluent-python"})
+    producer.init_transactions()
+    for line in sys.stdin:
+        producer.begin_transaction()
+        producer.produce(topic, key=line.strip(), value=line.strip())
+        producer.flush()
+        if line.startswith("abort"):
+            producer.abort_transaction()
+        else:
+            producer.commit_transaction()
+
+
 def consume():
     consumer = Consumer({**settings, "group.id": topic})
     consumer.subscribe([topic], on_assign=lambda *_: print("assigned"))
@@ -41,5 +54,7 @@ def consume():
 
 if role == "produce":
     produce()
+elif role == "transact":
+    transact()
 else:
     consume()

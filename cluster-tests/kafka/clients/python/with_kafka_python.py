@@ -39,6 +39,20 @@ def produce():
     producer.close()
 
 
+def transact():
+    producer = KafkaProducer(transactional_id="kafka-python", **settings)
+    producer.init_transactions()
+    for line in sys.stdin:
+        producer.begin_transaction()
+        value = line.strip().encode()
+        producer.send(topic, key=value, value=value).get()
+        if line.startswith("abort"):
+            producer.abort_transaction()
+        else:
+            producer.commit_transaction()
+    producer.close()
+
+
 def consume():
     consumer = KafkaConsumer(group_id=topic, **settings)
     consumer.subscribe([topic], listener=Listener())
@@ -48,5 +62,7 @@ def consume():
 
 if role == "produce":
     produce()
+elif role == "transact":
+    transact()
 else:
     consume()

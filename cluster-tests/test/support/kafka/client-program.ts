@@ -36,7 +36,8 @@ export interface ClientTarget {
   readonly settings?: object
 }
 
-type Role = 'produce' | 'consume'
+/** kcat has no role `transact`, because it cannot be told to abort. */
+type Role = 'produce' | 'transact' | 'consume'
 
 export class ClientProgram {
   readonly sent: string[] = []
