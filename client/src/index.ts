@@ -99,6 +99,7 @@ export type {
   SendResult,
 } from './producer/send.ts'
 export type { Codec, CodecName } from './records/codec.ts'
+export { withTombstones } from './records/tombstones.ts'
 export type {
   BytesTopicOptions,
   Key,

@@ -70,12 +70,13 @@ export interface TopicSettings {
   readonly whenFull?: 'refuse' | 'slow'
   /**
    * How old records are removed, like Kafka's `cleanup.policy`. With `'delete'`, the default, retention deletes them.
-   * quorate does not compact yet, so `'compact'` keeps every record, and `'compact,delete'` works like `'delete'`.
+   * With `'compact'`, compaction removes each record that has a newer one with the same key, and retention does not
+   * apply. With `'compact,delete'`, both apply.
    */
   readonly cleanupPolicy?: 'delete' | 'compact' | 'compact,delete'
-  /** How long compaction keeps a tombstone, which is a record without a value. It has no effect yet. Default: `'1d'`. */
+  /** How long compaction keeps a tombstone, which is a record with a key and no value. Default: `'1d'`. */
   readonly deleteRetention?: Duration
-  /** How old a record must be before compaction may remove it. It has no effect yet. Default: 0. */
+  /** How old a record must be before compaction may remove it. Default: 0. */
   readonly minCompactionLag?: Duration
 }
 

@@ -35,7 +35,7 @@ import { warnOnce } from '../common/warning.io.ts'
 import type { Entry, PendingRecord, TopicReceipt } from '../core/producer/batch.ts'
 import type { ProducerCore } from '../core/producer/producer-core.ts'
 import { releaseBytes, takeBytes } from '../records/bytes.ts'
-import { encodeValue } from '../records/codec.ts'
+import { encodeValue, isTombstoneCodec } from '../records/codec.ts'
 import { isPassedOn } from '../records/passed-on-headers.ts'
 import type { Key, Topic } from '../records/topic.ts'
 
@@ -160,6 +160,8 @@ export class EncodedRecord {
     const timer = schedule?.timer ?? timerOf(options)
     this.key =
       timer === undefined ? keyBytes(topic, value, options.key) : keyOfTimer(timer, options)
+    if (value === null && this.key === null && isTombstoneCodec(topic.codec))
+      throw invalid(`a tombstone for ${topic.name} needs a key; pass it as the option \`key\``)
     this.value = valueBytes(topic, value)
     this.headers = isGiven(headers) ? headerList(headers) : noHeaders
     this.timestampMs = timeMs('timestamp', timestamp ?? nowMs)

@@ -72,10 +72,30 @@ export const codecs: Readonly<Record<CodecName, Codec<unknown>>> = { json, text,
  */
 export function encodeValue(codec: Codec<unknown>, value: unknown): Uint8Array | string | null {
   if (codec === json) return jsonText(value)
-  return codec === text ? plainText(value) : codec.encode(value)
+  if (codec === text) return plainText(value)
+  const inner = innerCodecs.get(codec)
+  return inner === undefined || value === null ? codec.encode(value) : encodeValue(inner, value)
 }
 
-/** Whether the codec is `'json'` or inherits from it, as a test cluster's observing codec does. */
+/** Maps each result of `tombstoneCodec` to the codec that it wraps. */
+const innerCodecs = new WeakMap<Codec<unknown>, Codec<unknown>>()
+
+/** Returns a codec that encodes `null` as a missing value, and every other value as `inner` does. */
+export function tombstoneCodec(inner: Codec<unknown>): Codec<unknown> {
+  const codec: Codec<unknown> = Object.create(inner, {
+    encode: { value: (value: unknown) => (value === null ? null : inner.encode(value)) },
+    decode: { value: (stored: Uint8Array) => inner.decode(stored) },
+  })
+  innerCodecs.set(codec, inner)
+  return codec
+}
+
+/** Whether the codec is a result of `tombstoneCodec` or inherits from one, as a test cluster's observing codec does. */
+export function isTombstoneCodec(codec: Codec<unknown>): boolean {
+  return innerCodecs.has(codec) || innerCodecs.has(Object.getPrototypeOf(codec))
+}
+
+/** Whether the codec is `'json'` or inherits from it, as a tombstone codec and a test cluster's observing codec do. */
 export function isJsonCodec(codec: Codec<unknown>): boolean {
-  return codec === json || Object.getPrototypeOf(codec) === json
+  return codec === json || Object.prototype.isPrototypeOf.call(json, codec)
 }

@@ -5,7 +5,10 @@ import { noteReadHeaders } from '../records/passed-on-headers.ts'
 
 /** A record that was read from a topic. */
 export interface StreamRecord<Value> {
-  /** The value, decoded by the topic's codec and schema. It is `null` if the record was stored without a value. */
+  /**
+   * The value, decoded by the topic's codec and schema. It is `null` if the record was stored without a value, as a
+   * tombstone is. Use `withTombstones` to make the type and the schema accept that.
+   */
   readonly value: Value
   /** The key decoded as UTF-8, or `null` if the record has no key. */
   readonly key: string | null
