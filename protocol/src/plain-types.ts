@@ -8,7 +8,8 @@ export interface PlainRecord {
   readonly key: string | undefined
   readonly partition: number | undefined
   readonly headers: readonly (readonly [name: string, value: string])[]
-  readonly value: Chunks
+  /** The value is null for a tombstone. */
+  readonly value: Chunks | null
 }
 
 /** Names the lease of a message that `next` or `receive` has returned, and the node that holds the lease. */
@@ -38,7 +39,8 @@ export interface PlainMessage {
   readonly key: Uint8Array | null
   /** The record's headers. An item is undefined if that header did not fit into a reply between nodes. */
   readonly headers: readonly (RecordHeader | undefined)[]
-  readonly value: Chunks
+  /** The value is null for a tombstone. */
+  readonly value: Chunks | null
 }
 
 /**

@@ -24,7 +24,7 @@ export const contentFields = {
   headers: dictionary(text),
   /** A Base64 copy of each header whose value is not valid UTF-8. */
   headersBase64: optional(dictionary(text)),
-  /** The record's value. If it is not UTF-8, it is in `valueBase64` instead. */
+  /** The record's value. If it is not UTF-8, it is in `valueBase64` instead. Both are absent for a tombstone. */
   value: optional(text),
   valueBase64: optional(text),
 }

@@ -2,7 +2,7 @@
 // ones. `send` takes bytes, so each protocol adapter has its own encoding for its request.
 import { errorCode, option, place, positive } from './body-fields.ts'
 import type { Chunks } from './chunks.ts'
-import { heldLevel, sendLevel, timersLevel } from './feature-levels.ts'
+import { heldLevel, kafkaLevel, sendLevel, timersLevel } from './feature-levels.ts'
 import { heldLimits } from './held-limits.ts'
 import { contentFields, type RecordContent } from './record-bodies.ts'
 import type { RecordHeader } from './record-codec.ts'
@@ -44,7 +44,8 @@ export interface SendRecord {
   readonly key: Uint8Array | undefined
   readonly partition: number | undefined
   readonly headers: readonly RecordHeader[]
-  readonly value: Chunks
+  /** The value is null for a tombstone. */
+  readonly value: Chunks | null
   /** A duration, a number of milliseconds or an RFC 3339 time. */
   readonly delay: string | number | undefined
   /** A duration or a number of milliseconds. */
@@ -67,6 +68,7 @@ export interface SendRequest {
 
 /** Returns the feature level that a `send` request needs, or undefined if every cluster can serve it. */
 export function levelOfSend({ records }: SendRequest): number | undefined {
+  if (records.some(({ value }) => value === null)) return kafkaLevel
   if (records.some(({ timer }) => timer !== undefined)) return timersLevel
   if (records.some(({ delay, idempotencyKey }) => (delay ?? idempotencyKey) !== undefined))
     return sendLevel

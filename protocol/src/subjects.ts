@@ -27,12 +27,15 @@ export const leaderEventSubject = '$Q.1.event.leaders'
 export const headerNames: {
   readonly key: string
   readonly partition: string
+  readonly tombstone: string
   readonly error: string
 } = {
   /** In a request: the record's key, as UTF-8. */
   key: 'q-key',
   /** In a request: the partition, as a decimal number. It overrides the partition that the key would choose. */
   partition: 'q-partition',
+  /** In a request: `true` makes the record a tombstone, which has a key and no value. */
+  tombstone: 'q-tombstone',
   /** In a reply: the QUORATE_* code of an error. */
   error: 'q-error',
 }
@@ -57,6 +60,8 @@ export const nextHeaders = {
   header: 'q-header-',
   /** The number of headers that were left out because they did not fit. An omitted key counts as one header. */
   omitted: 'q-omitted',
+  /** Is `true` if the record has no value, and is absent if it has one, even an empty one. */
+  tombstone: 'q-tombstone',
 } as const
 
 const verbs: ReadonlyMap<string, VerbRow> = new Map(verbTable.map((row) => [row.verb, row]))

@@ -21,13 +21,13 @@ export interface TopicOptionValues extends Intake {
   /** How long a partition remembers an idempotency key, and so recognises a repeated send. */
   readonly idempotencyWindowMs?: number
   /**
-   * Says how old records are removed. quorate does not compact yet, so `compact` keeps every record, and
-   * `compact,delete` works like `delete`.
+   * Says how old records are removed. `delete` applies the retention limits, `compact` removes each record that has a
+   * newer one with the same key, and `compact,delete` does both.
    */
   readonly cleanupPolicy?: 'delete' | 'compact' | 'compact,delete'
-  /** How long compaction keeps a tombstone, which is a record without a value. It has no effect yet. */
+  /** How long compaction keeps a tombstone, which is a record with a key and no value. */
   readonly deleteRetentionMs?: number
-  /** How old a record must be before compaction may remove it. It has no effect yet. */
+  /** How old a record must be before compaction may remove it. */
   readonly minCompactionLagMs?: number
 }
 
@@ -69,8 +69,8 @@ interface NumberOption extends OptionRow {
 interface ChoiceOption extends OptionRow {
   readonly kind: 'choice'
   readonly choices: readonly string[]
-  /** The choice that keeps the most data. `topic alter` asks for confirmation before it switches to another one. */
-  readonly keepingChoice?: string
+  /** The choices that keep data which every other choice deletes. `topic alter` asks before it leaves one of them. */
+  readonly keepingChoices?: readonly string[]
   readonly default: string
 }
 
@@ -141,7 +141,7 @@ export const topicOptions = {
     flag: '--unsettled',
     kind: 'choice',
     choices: ['keep', 'expire'],
-    keepingChoice: 'keep',
+    keepingChoices: ['keep'],
     default: 'keep',
     level: groupsLevel,
     description: 'whether retention keeps or deletes records that a group has not finished with',
@@ -192,11 +192,11 @@ export const topicOptions = {
     flag: '--cleanup-policy',
     kind: 'choice',
     choices: ['delete', 'compact', 'compact,delete'],
-    keepingChoice: 'compact',
+    keepingChoices: ['delete', 'compact'],
     default: 'delete',
     level: kafkaLevel,
     description:
-      'retention applies only with delete; quorate does not compact yet, so compact keeps every record',
+      'delete applies retention, and compact removes records that have a newer one with the same key',
   },
   deleteRetentionMs: {
     clientName: 'deleteRetention',
@@ -206,7 +206,7 @@ export const topicOptions = {
     max: 3650 * dayMs,
     default: dayMs,
     level: kafkaLevel,
-    description: 'how long compaction keeps a record without a value; it has no effect yet',
+    description: 'how long compaction keeps a tombstone, which is a record with a key and no value',
   },
   minCompactionLagMs: {
     clientName: 'minCompactionLag',
@@ -216,7 +216,7 @@ export const topicOptions = {
     max: 3650 * dayMs,
     default: 0,
     level: kafkaLevel,
-    description: 'age below which compaction keeps every record; it has no effect yet',
+    description: 'age below which compaction keeps every record',
   },
 } as const satisfies {
   readonly [Name in TopicOptionName]: (NumberOption | ChoiceOption) & {

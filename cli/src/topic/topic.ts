@@ -211,20 +211,8 @@ function noteClosing({ topic: name, closing }: TopicSummary): void {
   process.stderr.write(`${name} is closing; see what it waits for: quorate topic rm '${name}'\n`)
 }
 
-function noteCompaction({ topic: name, cleanupPolicy = 'delete' }: TopicSummary): void {
-  if (cleanupPolicy === 'delete') return
-  const effect =
-    cleanupPolicy === 'compact'
-      ? 'it keeps every record, whatever its retention'
-      : 'only retention deletes its records'
-  process.stderr.write(
-    `${name} has the cleanup policy ${cleanupPolicy}, but quorate does not compact yet, so ${effect}\n`,
-  )
-}
-
 function printSummary(format: OutputFormat, topic: TopicSummary): void {
   printRows(format, [{ ...summaryRow(format, topic), ...lastColumns(format, topic) }], topic)
-  noteCompaction(topic)
 }
 
 async function runDescribe(name: string, options: ClientOptions): Promise<void> {
@@ -237,7 +225,6 @@ async function runDescribe(name: string, options: ClientOptions): Promise<void> 
   )
   printRows(options.output, rows, topic)
   noteClosing(topic)
-  noteCompaction(topic)
   const copied = topic.partitionStates.filter(({ replicas }) =>
     replicas.some((replica) => 'learner' in replica),
   )
@@ -327,7 +314,11 @@ async function runAlter(name: string, options: AlterOptions): Promise<void> {
     const undone = `topic ${name} was not altered (${changes})`
     const loss = less.length > 0 ? ' Data beyond the new limits will be deleted.' : ''
     if (changes !== '')
-      await confirmByName(`alter topic ${name} (${changes})?${loss}`, name, undone)
+      await confirmByName(
+        `alter topic ${name} (${changes})?${loss}${compactionWarning(before, settings)}`,
+        name,
+        undone,
+      )
   }
   printSummary(
     options.output,
@@ -354,6 +345,13 @@ function growthWarning(topic: TopicSummary, isForced: boolean): string {
   return `${lines.filter(Boolean).join('\n')}\n`
 }
 
+function compactionWarning(before: TopicSummary, { cleanupPolicy }: AlterTopicOptions): string {
+  const begins = cleanupPolicy?.includes('compact') && !before.cleanupPolicy?.includes('compact')
+  return begins
+    ? ' Compaction will delete every record that has a newer one with the same key.'
+    : ''
+}
+
 function reductions(before: TopicSummary, settings: AlterTopicOptions): string[] {
   const { replicas = before.replicas } = settings
   return [
@@ -373,7 +371,7 @@ function reduction(
   if (to === undefined || to === from) return undefined
   const deletes =
     option.kind === 'choice'
-      ? from === option.keepingChoice
+      ? option.keepingChoices?.includes(String(from))
       : option.lowerDeletes &&
         typeof to === 'number' &&
         option.name in before &&

@@ -23,7 +23,8 @@ export function deletesData(
   from: string | number,
   to: string | number,
 ): boolean {
-  if (option.kind === 'choice') return from === option.keepingChoice && from !== to
+  if (option.kind === 'choice')
+    return from !== to && option.keepingChoices?.includes(String(from)) === true
   const limit = (value: string | number): number =>
     value === unlimited ? Number.POSITIVE_INFINITY : Number(value)
   return option.lowerDeletes === true && limit(to) < limit(from)

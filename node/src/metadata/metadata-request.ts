@@ -241,6 +241,11 @@ function removal(request: DeleteTopicRequest, state: MetadataState): DeleteTopic
 function alterTopic({ name, ...request }: AlterTopicRequest, state: MetadataState): AlterTopic {
   const topic = state.topics.get(state.topicIds.get(name) ?? 0)
   if (topic === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', name)
+  // Every record of an internal topic counts. For example, a dead letter must not replace an older one with its key.
+  if (name.startsWith('$') && request.config.cleanupPolicy?.includes('compact')) {
+    const detail = `${name} is an internal topic, so it cannot be compacted; its cleanup policy must be delete`
+    throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
+  }
   return { ...request, topicId: topic.id, config: alteredConfig(topic.config, request.config) }
 }
 

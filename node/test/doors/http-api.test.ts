@@ -82,6 +82,8 @@ describe('a request to the HTTP API', () => {
       [[send, large, { connection: 'keep-alive' }], 413, 'at most 2097152 bytes'],
       [[send, large, { connection: 'keep-alive', 'transfer-encoding': 'chunked' }], 413, 'at most'],
       [[send, { key: 'k' }], 400, 'but has none'],
+      [[send, { key: 'k', value: null }], 400, 'to delete a key, set tombstone to true'],
+      [[send, { key: 'k', value: '', tombstone: true }], 400, 'a tombstone has no value'],
       [[send, { value: 'a', valueJson: null }], 400, 'but has value and valueJson'],
       [[send, { value: { a: 1 } }], 400, 'use valueJson'],
       [[send, "{'value':'x'}"], 400, 'need double quotes'],
@@ -242,13 +244,25 @@ describe('sending over HTTP', () => {
       (door.calls.at(-1)!.body as SendRequest).records.map((record) => ({
         ...record,
         key: record.key && Buffer.from(record.key).toString('latin1'),
-        value: Buffer.from(joinChunks(record.value)).toString('latin1'),
+        value: record.value && Buffer.from(joinChunks(record.value)).toString('latin1'),
         headers: record.headers.map(
           ({ key, value }) => `${key}=${Buffer.from(value!).toString('hex')}`,
         ),
       }))
     return { ...door, sent }
   }
+
+  test('stores a tombstone that is flagged, or that was read from a topic', async () => {
+    const { ask, sent } = await sender()
+    const records = [
+      { key: 'k', tombstone: true },
+      { key: 'k', offset: 1 },
+      { key: 'k', offset: 1, value: null },
+      { key: 'k', offset: 1, value: '' },
+    ]
+    await ask('POST topics/t/records/batch', { records })
+    expect(sent().map(({ value }) => value)).toEqual([null, null, null, ''])
+  })
 
   test('stores JSON as it was written, at any depth, and gives each record of a batch a key', async () => {
     const { ask, sent } = await sender()

@@ -490,6 +490,11 @@ const headerTable: {
     ['q-partition: one', 'q-partition must be the number of a partition'],
     ['q-partition: 1\xa0', 'header q-partition is not UTF-8'],
   ],
+  tombstone: [
+    ['q-tombstone: false', { headers: [] }],
+    ['q-tombstone:', 'q-tombstone must be true or false'],
+    ['q-key: a\r\nQ-Tombstone: 1', 'q-tombstone must be true or false'],
+  ],
   // Of replies: in a request it is a header like any other.
   error: [['q-error: x', { headers: [['q-error', 'x']] }]],
   ofRecord: [

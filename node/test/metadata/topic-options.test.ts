@@ -33,6 +33,15 @@ function clusterFor(request: MetadataRequest, level: number): MetadataBuilder {
   return cluster
 }
 
+test('an internal topic refuses every policy that compacts', () => {
+  const cluster = new MetadataBuilder().raiseTo(latestLevel)
+  cluster.request({ kind: 'create-kafka-topic', requestId: cluster.requestId() })
+  for (const cleanupPolicy of ['compact', 'compact,delete'] as const) {
+    const request = { ...alter({ cleanupPolicy }), name: '$kafka' }
+    expect(() => commandFor(request, cluster.machine)).toThrow('cannot be compacted')
+  }
+})
+
 describe.each(topicOptionList)('the option $name', (option) => {
   const value =
     option.kind === 'choice' ? option.choices.find((each) => each !== option.default) : option.min

@@ -1,5 +1,5 @@
 // `read` and `receive` on a simulated cluster. ../full/node/json-records.test.ts has the long polls and the faults.
-import { crc32c, expiryHeader } from '@quorate/protocol'
+import { chunksOf, crc32c, emptyChunks, expiryHeader } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { decodeCursor, encodeCursor } from '../../src/handlers/records/browse-cursor.ts'
 import {
@@ -11,6 +11,7 @@ import {
   clients,
   cluster,
   create,
+  group,
   leaderOf,
   messagesOf,
   nowMs,
@@ -29,6 +30,49 @@ import {
 } from './json-rig.ts'
 
 useCluster()
+
+describe('a tombstone', () => {
+  const headers = { 'q-key': 'k', 'q-tombstone': 'true' }
+  const store = (verb: string, value: string, given: Record<string, string>, by = client) =>
+    JSON.parse(by.wait(by.ask(`$Q.1.${verb}.${topic}`, chunksOf(bytes(value)), given)).text)
+
+  test.each(['produce', 'send'])('of %s differs from an empty value at every node', (verb) => {
+    create(1)
+    for (const by of clients) {
+      store(verb, '', headers, by)
+      store(verb, '', { ...headers, 'q-tombstone': 'false' }, by)
+      for (const flag of ['true', undefined]) {
+        const answer = by.wait(by.ask(`$Q.1.next.${group()}.${topic}`, emptyChunks))
+        expect(answer.headers['q-tombstone']).toBe(flag)
+        by.wait(by.ask(answer.reply!, emptyChunks))
+      }
+    }
+    const records = readAll({})
+    expect(valuesOf(records)).toEqual(clients.flatMap(() => [undefined, '']))
+    expect(records.flatMap((record) => Object.keys(record.headers))).toEqual([])
+  })
+
+  test.each(['produce', 'send'])('of %s needs a key and no value', (verb) => {
+    create(1)
+    const messageOf = (value: string, given: Record<string, string>): string =>
+      store(verb, value, given).error.message
+    expect(messageOf('', { 'q-tombstone': 'true' })).toContain('a tombstone needs a key')
+    expect(messageOf('v', headers)).toContain('has no value, but the payload has 1 byte;')
+    expect(messageOf('', { ...headers, 'q-tombstone': 'yes' })).toContain('true or false')
+    expect(messageOf('', { 'q-tombston': 'true' })).toContain('did you mean q-tombstone?')
+    expect(readAll({})).toEqual([])
+  })
+
+  test('can be delayed and deduplicated, and is not a repetition of an empty value', () => {
+    create(1)
+    const terms = { ...headers, 'q-delay': '1s', 'q-idempotency-key': 'once' }
+    expect([0, 1].map(() => store('send', '', terms).duplicate)).toEqual([false, true])
+    expect(store('send', '', { ...terms, 'q-tombstone': 'false' }).error.code).toBe(
+      'QUORATE_IDEMPOTENCY_MISMATCH',
+    )
+    expect(receive({ waitMs: 5000 })).toMatchObject([{ key: 'k', value: null }])
+  })
+})
 
 describe('read', () => {
   test('merges all partitions by time in both directions, and pages through any node', () => {

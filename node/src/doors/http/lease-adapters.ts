@@ -1,6 +1,6 @@
 // Decodes the routes below /leases, which are all the operation `ack`.
 
-import { joinChunks, keptError } from '@quorate/protocol'
+import { emptyChunks, joinChunks, keptError, nextHeaders } from '@quorate/protocol'
 import {
   duration,
   type PlainAck,
@@ -47,8 +47,11 @@ export const leasedValue: Adapter = {
   reply: 'bytes',
   encode: ({ value }: PlainMessage) => ({
     status: 200,
-    headers: { 'content-type': 'application/octet-stream' },
-    body: joinChunks(value),
+    headers: {
+      'content-type': 'application/octet-stream',
+      ...(value === null && { [nextHeaders.tombstone]: 'true' }),
+    },
+    body: joinChunks(value ?? emptyChunks),
   }),
 }
 

@@ -33,6 +33,7 @@ import { checkName, invalid, type RequestFields, shown } from './parameters.ts'
 import { type ApiAnswer, bodyOfError, errorAnswer } from './statuses.ts'
 
 interface GivenRecord extends Partial<RecordContent> {
+  readonly tombstone?: boolean
   readonly partition?: number
   readonly delay?: string | number
   readonly ttl?: string | number
@@ -57,6 +58,11 @@ const checkedFields = {
   headersBase64: texts,
   value: text,
   valueBase64: text,
+  tombstone: {
+    type: 'boolean',
+    description: 'true for a record with a key and no value',
+    nullable: true,
+  },
   delay: {
     ...duration,
     description: 'a duration such as "30s", a number of milliseconds or an RFC 3339 time',
@@ -89,7 +95,7 @@ const positionFields = [
 
 const newRecord: JsonSchema = {
   title: 'NewRecord',
-  description: 'a record with exactly one of value, valueJson and valueBase64',
+  description: 'a tombstone, or a record with exactly one of value, valueJson and valueBase64',
   type: 'object',
   properties: { ...checkedFields, valueJson: { description: 'any JSON value' } },
 }
@@ -203,8 +209,14 @@ function* recordOf(fields: unknown, key: string | undefined): Steps<SendRecord> 
   const given = validated(givenRecord, fields, 'a record')
   const isJson = Object.hasOwn(fields, 'valueJson')
   const values = valueFields.filter((name) => (name === 'valueJson' ? isJson : name in given))
-  if (values.length !== 1) {
-    const found = values.length === 0 ? 'none' : values.join(' and ')
+  // Many JSON libraries write null for a field that is not set, so a missing value alone must not delete a key. Only
+  // a record that was read as a tombstone needs no flag.
+  const isTombstone = given.tombstone ?? (wasRead && values.length === 0)
+  if (isTombstone && values.length > 0)
+    throw invalid(`a tombstone has no value, but this record has ${values.join(' and ')}`)
+  if (!isTombstone && values.length !== 1) {
+    const found =
+      values.length === 0 ? 'none; to delete a key, set tombstone to true' : values.join(' and ')
     throw invalid(
       `a record needs exactly one of value, valueJson and valueBase64, but has ${found}`,
     )
@@ -221,7 +233,7 @@ function* recordOf(fields: unknown, key: string | undefined): Steps<SendRecord> 
     // The partition of a record that was read belongs to its old topic.
     partition: wasRead ? undefined : given.partition,
     headers: yield* headersOf(fields, wasRead),
-    value: chunksOf(bytesOf('value', value, given.valueBase64) as Uint8Array),
+    value: isTombstone ? null : chunksOf(bytesOf('value', value, given.valueBase64) as Uint8Array),
     delay: given.delay,
     ttl: given.ttl,
     idempotencyKey: given.idempotencyKey ?? key,

@@ -20,6 +20,7 @@ import {
 import {
   EncodedHeaders,
   headerCount,
+  invalid,
   Mismatch,
   type NextRequest,
   type PlainAck,
@@ -31,12 +32,14 @@ import {
   type RequestOf,
   readValue,
   s,
+  shown,
 } from '@quorate/protocol/private'
 import { invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { required } from '../../observe/invariants.ts'
 import { utf8Text } from '../../text/encoding.ts'
 import type { Steps } from '../../text/steps.ts'
+import { counted } from '../../text/units.ts'
 import { jsonBodyInSteps, jsonReply, type WireReply, type WireRequest } from './wire.ts'
 
 export type Header = readonly [name: string, value: string]
@@ -92,6 +95,7 @@ function replyOf(message: PlainMessage, base64Names?: RegExp): WireReply {
     [nextHeaders.attempt, String(message.attempt)],
     [nextHeaders.ack, ackSubject(message.lease.node, message.lease.id)],
   ]
+  if (message.value === null) headers.push([nextHeaders.tombstone, 'true'])
   let roomBytes: number = limits.plainHeaderBytesMax
   let omitted = headerCount(message.headers) + (message.key === null ? 0 : 1)
   for (const header of headersOf(message, base64Names)) {
@@ -103,7 +107,7 @@ function replyOf(message: PlainMessage, base64Names?: RegExp): WireReply {
     omitted -= 1
   }
   if (omitted > 0) headers.push([nextHeaders.omitted, String(omitted)])
-  return { headers: Object.fromEntries(headers), payload: message.value }
+  return { headers: Object.fromEntries(headers), payload: message.value ?? emptyChunks }
 }
 
 /**
@@ -146,7 +150,7 @@ export function decodeMessage({ headers, payload: value }: WireReply): PlainMess
           : Buffer.from(key)
         : Buffer.from(keyBase64, 'base64'),
     headers: decoded,
-    value,
+    value: headers[nextHeaders.tombstone] === undefined ? value : null,
   }
   receivedAs.set(message, { headers, payload: value })
   return message
@@ -181,7 +185,7 @@ function base64(given: Uint8Array | string): string {
 
 const decoder = new TextDecoder()
 
-const ours: readonly string[] = [headerNames.key, headerNames.partition]
+const ours: readonly string[] = [headerNames.key, headerNames.partition, headerNames.tombstone]
 /** Matches names with quorate's prefix. It includes `q_`, because some protocols turn `-` into `_`. */
 export const looksLikeOurs: RegExp = /^q[-_]/i
 
@@ -189,7 +193,8 @@ export const looksLikeOurs: RegExp = /^q[-_]/i
  * Decodes a `produce` request. It refuses likely misspellings of quorate's headers, because ignoring `q-kye` would
  * store a record without a key.
  */
-export function decodeRecord({ headers, payload: value }: WireRequest): RequestOf<'produce'> {
+export function decodeRecord(request: WireRequest): RequestOf<'produce'> {
+  const { headers } = request
   if (headers?.malformed !== undefined)
     throw invalidRequest(`header ${headers.malformed} is not UTF-8`)
   const kept = (headers?.entries ?? []).filter(([name]) => {
@@ -203,8 +208,20 @@ export function decodeRecord({ headers, payload: value }: WireRequest): RequestO
     key: headers?.get(headerNames.key),
     partition: partitionOf(headers),
     headers: kept,
-    value,
+    value: recordValueOf(request),
   }
+}
+
+/** Returns the payload of a `produce` or `send` request, or null if the header `q-tombstone` is `true`. */
+export function recordValueOf({ headers, payload }: WireRequest): Chunks | null {
+  const name = headerNames.tombstone
+  const text = headers?.get(name) ?? 'false'
+  if (text === 'false') return payload
+  if (text !== 'true') throw invalid(`${name} must be true or false, not ${shown(text)}`)
+  if (payload.byteLength === 0) return null
+  throw invalid(
+    `a tombstone has no value, but the payload has ${counted(payload.byteLength, 'byte')}; leave out the payload or ${name}`,
+  )
 }
 
 /** Parses the header `q-partition`. */
@@ -224,7 +241,8 @@ export function encodeRecord({ key, partition, headers, value }: RequestOf<'prod
   const all: Header[] = [...headers]
   if (key !== undefined) all.push([headerNames.key, key])
   if (partition !== undefined) all.push([headerNames.partition, String(partition)])
-  return { headers: all, payload: value }
+  if (value === null) all.push([headerNames.tombstone, 'true'])
+  return { headers: all, payload: value ?? emptyChunks }
 }
 
 export function* decodeAck({ lease: name, payload, caller }: WireRequest): Steps<PlainAck> {

@@ -10,17 +10,19 @@ import {
 } from '@quorate/protocol'
 import { type ReplyOf, type SendRequest, sendHeaders, shown } from '@quorate/protocol/private'
 import { invalidRequest } from '../../api/request.ts'
-import { looksLikeOurs, partitionOf } from './plain-codec.ts'
+import { looksLikeOurs, partitionOf, recordValueOf } from './plain-codec.ts'
 import { errorReply, jsonReply, type WireReply, type WireRequest } from './wire.ts'
 
 const options: readonly string[] = [
   headerNames.key,
   headerNames.partition,
+  headerNames.tombstone,
   ...Object.values(sendHeaders).filter((name) => name !== sendHeaders.messageId),
 ]
 const encoder = new TextEncoder()
 
-export function decodeSend({ headers, payload: value }: WireRequest): SendRequest {
+export function decodeSend(request: WireRequest): SendRequest {
+  const { headers } = request
   if (headers?.malformed !== undefined)
     throw invalidRequest(`header ${headers.malformed} is not UTF-8`)
   const given = new Map<string, string>()
@@ -39,7 +41,7 @@ export function decodeSend({ headers, payload: value }: WireRequest): SendReques
     key: key === undefined ? undefined : encoder.encode(key),
     partition: partitionOf(headers),
     headers: kept,
-    value,
+    value: recordValueOf(request),
     delay: numberIfDigits(given.get(sendHeaders.delay)),
     ttl: numberIfDigits(given.get(sendHeaders.ttl)),
     idempotencyKey: given.get(sendHeaders.idempotencyKey) ?? given.get(sendHeaders.messageId),

@@ -3,7 +3,7 @@
 // node leases a record after the client has been answered, the record is given back. `ack` is forwarded to the node
 // that granted the lease, because only that node can settle the record.
 
-import { chunksOf, emptyChunks, originalOf, QuorateError } from '@quorate/protocol'
+import { chunksOf, originalOf, QuorateError } from '@quorate/protocol'
 import type { PlainAck, PlainAckReply, PlainLease, PlainMessage } from '@quorate/protocol/private'
 import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
 import {
@@ -81,7 +81,7 @@ function* nextHere(
 function messageOf({ cluster }: Context, topic: string, taken: PlainDelivery): PlainMessage {
   const { partition, record } = originalOf(topic, taken.partition, taken.record)
   const { offset, timestampMs, key, headers } = record
-  const value = record.value === null ? emptyChunks : chunksOf(record.value)
+  const value = record.value && chunksOf(record.value)
   const lease = { node: cluster.self, id: taken.lease }
   const { attempt } = taken
   return { topic, partition, offset, timestampMs, attempt, lease, key, headers, value }

@@ -11,11 +11,14 @@ import {
 } from '@quorate/protocol'
 import type { RequestOf } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
+import { kafkaLevel } from '../../limits/level.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { atLeader } from '../common/leaders.ts'
+import { reachLevel } from '../common/metadata.ts'
 import { checkPartition, resolveTopic } from '../common/topic-lookup.ts'
 import { shownError } from '../common/visibility.ts'
+import { keylessTombstone } from './send-plan.ts'
 import { type WriteContext, writeBatch } from './write.ts'
 
 type Context = WriteContext & Needs<'peers'>
@@ -24,19 +27,24 @@ const encoder = new TextEncoder()
 
 function* handleProduce(context: Context, request: ApiRequest<'produce'>): ReplyTask<'produce'> {
   const { key, headers, value } = request.body
+  if (value === null) {
+    if (key === undefined) throw keylessTombstone()
+    // An older leader would store a forwarded tombstone as an empty value with an ordinary header.
+    yield* reachLevel(context, kafkaLevel)
+  }
   const topic = yield* resolveTopic(context, request, request.topic, {
     forProduce: true,
     partition: request.body.partition,
   })
   const record = {
     key: key === undefined ? null : encoder.encode(key),
-    value: joinChunks(value),
+    value: value && joinChunks(value),
     headers: headers.map(([name, text]) => ({ key: name, value: encoder.encode(text) })),
     timestampMs: context.held.clusterTimeMs(),
   }
   const batch = encodeBatch([record], { producerId: -1, producerEpoch: -1, baseSequence: -1 })
   if (batch.byteLength > maxBatchBytes) {
-    throw new QuorateError('QUORATE_RECORD_TOO_LARGE', `${value.byteLength} bytes`)
+    throw new QuorateError('QUORATE_RECORD_TOO_LARGE', `${(value ?? batch).byteLength} bytes`)
   }
   const partition = choosePartition(context, request.body, topic)
   const item = { topicId: topic.id, partition, batch: chunksOf(batch) }

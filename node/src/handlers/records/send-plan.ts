@@ -69,7 +69,8 @@ function checkRecord(given: SendRecord, at: number, nowMs: number): CheckedRecor
   const { partition, headers, delay, ttl, idempotencyKey, timer } = given
   const recurrence = scheduleOf(given)
   const key = timer === undefined ? (given.key ?? null) : timerKey(timer, given)
-  const content = { key, value: joinChunks(given.value) }
+  if (given.value === null && key === null) throw keylessTombstone()
+  const content = { key, value: given.value && joinChunks(given.value) }
   const terms = {
     timer,
     recurrence,
@@ -84,6 +85,10 @@ function checkRecord(given: SendRecord, at: number, nowMs: number): CheckedRecor
   const refusal = sizeRefusal(sizeBytes)
   if (refusal !== undefined) throw refusal
   return { ...record, sizeBytes }
+}
+
+export function keylessTombstone(): QuorateError {
+  return invalid('a tombstone needs a key, which tells compaction what to delete')
 }
 
 /** Runs a check of one record. If the request has several records, an error says which one is meant. */

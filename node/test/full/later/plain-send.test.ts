@@ -483,6 +483,15 @@ test('cancel takes a name at any node, and a dry run only returns the id', async
   expect(plain.call('delayed', name, { timer: 'a' }).records).toEqual([])
 })
 
+test('below feature level 7, send and produce refuse a tombstone', () => {
+  const by = TestCluster.ready('old', 1, { level: 6, levelMax: 6, autoCreateTopics: true }).client(
+    'n1',
+  )
+  const headers = { 'q-key': 'k', 'q-tombstone': 'true' }
+  expect(send('new', '', headers, by).error.code).toBe('QUORATE_UNSUPPORTED')
+  expect(by.produce('new', '', headers).error.code).toBe('QUORATE_UNSUPPORTED')
+})
+
 test('below feature level 6, send refuses a delay, a schedule and an idempotency key, and serves the rest', () => {
   const old = TestCluster.ready('old', 1, { level: 5, levelMax: 5, autoCreateTopics: true })
   const by = old.client('n1')

@@ -365,7 +365,7 @@ function serveBatches(resultsOf: () => Map<string, Json[]>): void {
   const spy = vi.spyOn(handlers, 'send').mockImplementation(function* (context, request) {
     const [only] = request.body.records
     if (only!.key !== undefined) return yield* handle(context, request)!
-    const batch = Buffer.concat(only!.value.pieces).toString()
+    const batch = Buffer.concat(only!.value!.pieces).toString()
     const records = JSON.parse(batch).jobs.map(
       ({ number, key, delay, idempotencyKey }: Job): SendRecord => ({
         ...only!,
