@@ -4,8 +4,8 @@ import { jsonLine, keyedLine } from '../src/records/consume.ts'
 import { type LineOptions, lineReader, separatorBytes } from '../src/records/record-line.ts'
 
 const bytes = (text: string) => new Uint8Array(Buffer.from(text))
-const text = (found: string | Uint8Array | undefined) =>
-  found === undefined ? undefined : Buffer.from(found).toString()
+const text = (found: string | Uint8Array | null | undefined) =>
+  found === undefined || found === null ? found : Buffer.from(found).toString()
 const read = (line: string | Uint8Array, options: LineOptions) =>
   lineReader(options)(typeof line === 'string' ? bytes(line) : line, 'line 1')
 const keyOf = (line: string | Uint8Array, keyField: string) =>
@@ -74,7 +74,7 @@ describe('a line', () => {
   test('is its own bytes as value, with the key and the headers of every record', () => {
     const options = { key: 'k', header: ['trace=a=b', 'empty='] }
     const record = read(Uint8Array.of(0, 255, 13), options)
-    expect([...record!.value]).toEqual([0, 255, 13])
+    expect([...record!.value!]).toEqual([0, 255, 13])
     expect(record!.options).toEqual({ key: 'k', headers: { trace: 'a=b', empty: '' } })
     expect(read('x', {})!.options).toEqual({})
   })
@@ -115,7 +115,7 @@ describe('a line', () => {
       value,
     }
     const found = read(jsonLine('orders', record).subarray(0, -1), { input: 'jsonl' })!
-    expect([...found.value]).toEqual([...value])
+    expect([...found.value!]).toEqual([...value])
     const { key, headers, timestamp } = found.options
     expect(text(key)).toBe('k')
     expect(timestamp).toEqual(record.timestamp)
@@ -140,7 +140,7 @@ describe('a line', () => {
     ['{"Value":"a"}', 'unknown field Value; did you mean value?'],
     ['{"value":"a","header":{"h":"1"}}', 'unknown field header; did you mean headers?'],
     ['{"value":{"a":1}}', 'value must be a string, but is an object'],
-    ['{"value":null}', 'value must be a string, but is null'],
+    ['{"value":null}', 'a tombstone needs a key'],
     ['{"value":"a","headers":12345678901234567890}', 'headers must be an object'],
     ['{"value":"a","key":7}', 'key must be a string, but is 7'],
     ['{"value":"a","valueBase64":"YQ=="}', 'it has both value and valueBase64'],
@@ -177,7 +177,7 @@ describe('a line', () => {
     ],
   ])('of JSON is read whole: %s', (line, { valueBase64 = '', timestamp }) => {
     const found = read(line, { input: 'jsonl' })!
-    expect(Buffer.from(found.value).toString('base64')).toBe(valueBase64)
+    expect(Buffer.from(found.value!).toString('base64')).toBe(valueBase64)
     const expected = timestamp === undefined ? {} : { timestamp: new Date(timestamp) }
     expect(found.options).toEqual(expected)
   })

@@ -149,8 +149,8 @@ type Wrong = (what: string) => QuorateError
 
 /**
  * Converts a parsed line in the format of `consume -o jsonl` into a record. Binary data comes as base64 in fields
- * such as `valueBase64`. Throws QUORATE_DECODE_FAILED if the line has no value, or has an invalid or misspelt
- * field.
+ * such as `valueBase64`, and a `value` of null means a tombstone. Throws QUORATE_DECODE_FAILED if a field is missing,
+ * invalid or misspelt.
  */
 export function recordOf(found: unknown, place: string): LineRecord {
   const wrong = (what: string) => failure(`${place}: ${what}`)
@@ -159,13 +159,14 @@ export function recordOf(found: unknown, place: string): LineRecord {
     throw wrong(`expected an object as consume -o jsonl prints it, but found ${shownJson(found)}`)
   }
   checkFields(found, wrong)
-  const value = bytesOf(found, 'value', wrong)
-  if (value === undefined) {
-    if (found['value'] === null) throw wrong(mustBe('value', 'a string', null))
+  const value = bytesOf(found, 'value', wrong) ?? null
+  if (value === null && found['value'] !== null) {
     if (found['valueBase64'] === null) throw wrong(mustBe('valueBase64', 'base64', null))
     throw wrong(`it has neither value nor valueBase64; ${wholeLines}`)
   }
   const key = bytesOf(found, 'key', wrong)
+  if (value === null && key === undefined)
+    throw wrong('value is null, which means a tombstone, but a tombstone needs a key')
   const headers = headersIn(found, wrong)
   const timestamp = timestampOf(found['timestamp'], wrong)
   return {

@@ -4,6 +4,7 @@
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
+import type { Topic } from '@quorate/client'
 import { withoutMark } from '@quorate/node/text/encoding'
 import { counted } from '@quorate/node/text/units'
 import { maxBatchBytes, QuorateError } from '@quorate/protocol'
@@ -49,6 +50,7 @@ export function define(produce: CliCommand): void {
       'split each line into key and value at this text, such as : or \\t',
     )
     .option('--key-field <field>', 'parse each line as JSON and use this field as the key')
+    .option('--tombstone', 'read one key from each line, and send a record without a value for it')
     .option(
       '-H, --header <name=value>',
       'add this header to every record; can be repeated',
@@ -84,14 +86,18 @@ export function define(produce: CliCommand): void {
     })
 }
 
+async function targetOf(name: string): Promise<Topic<Uint8Array | null>> {
+  const { topic, withTombstones } = await import('@quorate/client')
+  return withTombstones(topic(name, { codec: 'bytes' }))
+}
+
 async function runTimer(
   name: string,
   options: ProduceOptions,
   timer: TimerSendOptions,
 ): Promise<void> {
   const read = lineReader(options)
-  const { topic } = await import('@quorate/client')
-  const target = topic(name, { codec: 'bytes' })
+  const target = await targetOf(name)
   const record = await onlyRecord(await openInput(options.file), read, notesFor(options))
   const stored = await withClient(options, (client) =>
     setTimer(client.producer(), target, record, timer),
@@ -126,8 +132,7 @@ async function runProduce(name: string, options: ProduceOptions): Promise<void> 
   const terms = lineTerms(options)
   const isDelayed = options.delay !== undefined
   const isKeyed = options.idempotencyKey !== undefined
-  const { topic } = await import('@quorate/client')
-  const target = topic(name, { codec: 'bytes' })
+  const target = await targetOf(name)
   const input = await openInput(options.file)
   failWithoutReader()
   const signal = interruption()
@@ -168,7 +173,7 @@ interface Reading {
   readonly firstLine: number
   readonly read: LineReader
   readonly sending: Sending
-  /** Warns about likely mistakes in text lines. It is undefined if the lines are parsed as JSON. */
+  /** Warns about likely mistakes in text lines. It is undefined if the lines are JSON or keys. */
   readonly notes: LineNotes | undefined
 }
 
@@ -191,14 +196,16 @@ async function sendLines({ stream }: Input, reading: Reading): Promise<void> {
   sending.complete()
 }
 
-function notesFor({ input, keyField }: LineOptions): LineNotes | undefined {
-  return input === 'jsonl' || keyField !== undefined ? undefined : new LineNotes()
+function notesFor({ input, keyField, tombstone }: LineOptions): LineNotes | undefined {
+  return input === 'jsonl' || tombstone === true || keyField !== undefined
+    ? undefined
+    : new LineNotes()
 }
 
 /** Returns the line to parse. A line of text is checked for likely mistakes, and is returned as it is. */
 function inspected(line: Uint8Array, number: number, notes: LineNotes | undefined): Uint8Array {
   notes?.inspect(line, number)
-  // In JSON input, a trailing carriage return can only be part of the line ending, so remove it.
+  // After JSON or a key, a trailing carriage return is part of the line ending, so remove it.
   return notes === undefined && line.at(-1) === 13 ? line.subarray(0, -1) : line
 }
 
@@ -209,8 +216,8 @@ function progressOf({ sizeBytes, typed }: Input, perRecord: boolean): ProgressLi
 
 /** Returns the options with which `consume` prints the records in the form of the input lines. */
 function printedAsRead(options: ProduceOptions): string | undefined {
-  const { input, keySeparator } = options
-  if (input === 'jsonl') return undefined
+  const { input, keySeparator, tombstone } = options
+  if (input === 'jsonl' || tombstone === true) return undefined
   const at = targetFlags(options)
   return keySeparator === undefined ? at : `${at} --key-separator ${shellWord(keySeparator)}`
 }

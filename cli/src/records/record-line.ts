@@ -1,5 +1,5 @@
 // Parses an input line of `quorate produce`. A line is a plain value, a key followed by a value, a JSON object with
-// the key in a field, or a whole record as JSON. json-line.ts parses the last two.
+// the key in a field, a whole record as JSON, or the key of a tombstone. json-line.ts parses the JSON.
 import type { SendOptions } from '@quorate/client'
 import { QuorateError } from '@quorate/protocol'
 import { checkText, headerOf, oneOf } from '../common/arguments.ts'
@@ -12,10 +12,12 @@ export interface LineOptions {
   readonly keyField?: string
   readonly keySeparator?: string
   readonly header?: readonly string[]
+  readonly tombstone?: boolean
 }
 
 export interface LineRecord {
-  readonly value: Uint8Array
+  /** The value is null for a tombstone. */
+  readonly value: Uint8Array | null
   readonly options: SendOptions
 }
 
@@ -47,6 +49,10 @@ export function lineReader(options: LineOptions): LineReader {
     }
   }
   const common = withHeaders()
+  if (options.tombstone === true) {
+    return (line) =>
+      line.byteLength === 0 ? undefined : { value: null, options: { ...common, key: line } }
+  }
   if (keyField !== undefined) {
     return (line, place) =>
       isBlank(line)
@@ -67,13 +73,18 @@ export function lineReader(options: LineOptions): LineReader {
   return (line) => ({ value: line, options: same })
 }
 
-function checkKeys({ input, key, keyField, keySeparator }: LineOptions): void {
+function checkKeys({ input, key, keyField, keySeparator, tombstone }: LineOptions): void {
   const ways = [
     ['--key', key],
     ['--key-field', keyField],
     ['--key-separator', keySeparator],
     ['--input jsonl', input === 'jsonl' ? input : undefined],
   ].flatMap(([flag, value]) => (value === undefined ? [] : [flag]))
+  if (tombstone === true && ways.length > 0) {
+    throw new UsageError(
+      `--tombstone and ${ways[0]} cannot be combined, because --tombstone reads one key from each line`,
+    )
+  }
   if (ways.length > 1)
     throw new UsageError(
       `${ways.join(' and ')} cannot be combined, because each of them sets the key`,

@@ -29,7 +29,7 @@ export class Sending {
   /** Called on the first failure, so that reading stops even if it is waiting for more input. */
   failed: () => void = () => {}
   readonly #producer: Producer
-  readonly #topic: Topic<Uint8Array>
+  readonly #topic: Topic<Uint8Array | null>
   readonly #settings: SendingSettings
   readonly #load: LoadProgress
   readonly #output = new Output()
@@ -42,7 +42,7 @@ export class Sending {
   #printed: Promise<void> = Promise.resolve()
   #wake: (() => void) | undefined
 
-  constructor(producer: Producer, target: Topic<Uint8Array>, settings: SendingSettings) {
+  constructor(producer: Producer, target: Topic<Uint8Array | null>, settings: SendingSettings) {
     this.#producer = producer
     this.#topic = target
     this.#settings = settings

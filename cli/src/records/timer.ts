@@ -65,7 +65,7 @@ function givenFlags(values: Readonly<Record<string, string | undefined>>): strin
 
 export function setTimer(
   producer: Producer,
-  target: Topic<Uint8Array>,
+  target: Topic<Uint8Array | null>,
   { value, options }: LineRecord,
   timer: TimerSendOptions,
 ): Promise<DelayedSendResult> {

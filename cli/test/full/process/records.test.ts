@@ -297,14 +297,29 @@ describe('topic and cluster', () => {
   })
 })
 
-test('topic describe says that compact keeps every record, and leaving that policy needs --yes', async () => {
+test('a topic needs --yes to begin compaction, and to leave the policy compact', async () => {
   await quorate('topic create table --partitions 1 --cleanup-policy compact --delete-retention 0ms')
-  const { stdout, stderr } = await quorate('topic describe table -o json')
+  const { stdout } = await quorate('topic describe table -o json')
   expect(JSON.parse(stdout)).toMatchObject({ cleanupPolicy: 'compact', deleteRetentionMs: 0 })
-  expect(stderr).toContain('keeps every record')
   expect((await quorate('topic alter table --cleanup-policy compact,delete')).stderr).toContain(
     'add --yes',
   )
+  await quorate('topic create journal --partitions 1')
+  const { stderr } = await quorate('topic alter journal --cleanup-policy compact,delete')
+  expect(stderr).toMatch(/from delete to compact,delete.*add --yes/)
+})
+
+test('tombstones are produced by key, and survive a copy through JSON lines', async () => {
+  await quorate('produce people -K :', { input: 'ada:\n' })
+  await quorate('produce people --tombstone', { input: 'ada\r\n\n' })
+  const { stdout: input } = await quorate('consume people -o jsonl')
+  await quorate('produce people-copy --input jsonl', { input })
+  expect(jsonLines((await quorate('consume people-copy -o jsonl')).stdout)).toMatchObject([
+    { key: 'ada', value: '' },
+    { key: 'ada', value: null },
+  ])
+  const { stderr } = await quorate('produce people --tombstone --key ada', { input: 'v\n' })
+  expect(stderr).toContain('--tombstone and --key cannot be combined')
 })
 
 test('a topic is altered, found as it is, and read by pattern and key', async () => {
