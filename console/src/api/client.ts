@@ -20,7 +20,8 @@ type BodyOf<Id extends HttpRouteId> = Id extends 'sendRecord'
 interface SendBody {
   readonly key?: string
   readonly headers?: Readonly<Record<string, string>>
-  readonly value: string
+  readonly value?: string
+  readonly tombstone?: boolean
   readonly delay?: string
   readonly ttl?: string
   readonly timer?: string

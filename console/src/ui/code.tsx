@@ -7,6 +7,7 @@ import { beginning, bytesOf, hexDump, indentJson, isJson, visible } from '../tex
 import { Segments } from './fields.tsx'
 import { Bytes, UserText } from './figures.tsx'
 import { Icon } from './icon.tsx'
+import { Notice } from './states.tsx'
 import { More, Table } from './table.tsx'
 
 /** Shows a command with a button that copies it. */
@@ -71,6 +72,13 @@ export function ValueView({
     ['text', 'Text'],
     ['hex', 'Hex'],
   ] as const
+  if ((value ?? valueBase64) === undefined)
+    return (
+      <Notice tone="neutral">
+        This record has no value. With a key, such a record is a tombstone, which tells compaction
+        to delete the key.
+      </Notice>
+    )
   return (
     <div>
       <div class="toolbar">

@@ -1,4 +1,5 @@
 // Shows single values: figures, times, states and what users have written. An unknown value is never shown as zero.
+import type { RecordContent } from '@quorate/protocol/private'
 import type { ComponentChildren, VNode } from 'preact'
 import { formatCount, formatDuration } from '../text/format.ts'
 import { beginning, bytesOf, hexOf, visibleLine } from '../text/user-text.ts'
@@ -57,6 +58,19 @@ export function Time({ ms, isRelative }: { ms: number | undefined; isRelative?: 
 /** Shows a user's text on one line. It cannot affect the direction of the text around it. */
 export function UserText({ text, length = 300 }: { text: string; length?: number }): VNode {
   return <bdi>{visibleLine(beginning(text, length) + (text.length > length ? '…' : ''))}</bdi>
+}
+
+type Content = Pick<RecordContent, 'key' | 'keyBase64' | 'value' | 'valueBase64'>
+
+/** Shows the beginning of a record's value, or marks the record as a tombstone. */
+export function ValueStart({ record }: { record: Content }): VNode {
+  const { key, keyBase64, value, valueBase64 } = record
+  const isTombstone = (key ?? keyBase64) !== undefined && (value ?? valueBase64) === undefined
+  return isTombstone ? (
+    <span class="tag">tombstone</span>
+  ) : (
+    <Bytes text={value} base64={valueBase64} />
+  )
 }
 
 interface BytesProps {

@@ -1,8 +1,9 @@
 // Shows rows in a table that can be sorted. A long list is shown in parts.
+import type { RecordContent } from '@quorate/protocol/private'
 import type { ComponentChildren, VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { compareNames, formatCount } from '../text/format.ts'
-import { Bytes, Figure } from './figures.tsx'
+import { Figure, ValueStart } from './figures.tsx'
 
 export interface Column<Row> {
   readonly title: string
@@ -23,15 +24,11 @@ export function figureColumn<Row>(
   return { title, kind: 'number', sortBy: figureOf, cell }
 }
 
-export const valueColumn: Column<{ value?: string; valueBase64?: string; large?: true }> = {
+export const valueColumn: Column<RecordContent & { readonly large?: true }> = {
   title: 'Value',
   kind: 'wide',
-  cell: ({ value, valueBase64, large }) =>
-    large ? (
-      <span class="muted">Too large to list</span>
-    ) : (
-      <Bytes text={value} base64={valueBase64} />
-    ),
+  cell: (record) =>
+    record.large ? <span class="muted">Too large to list</span> : <ValueStart record={record} />,
 }
 
 interface TableProps<Row> {

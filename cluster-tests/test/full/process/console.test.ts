@@ -177,6 +177,27 @@ describe('the console', needs('chromium'), () => {
     expect(await valuesOf('notes')).toEqual(['{"note":"it\'s here"}'])
   })
 
+  test('a user deletes a key with a tombstone, and turns on compaction', async () => {
+    await open('#/topics/notes/records')
+    await button('Send a record').click()
+    await button('Tombstone', dialog()).click()
+    expect(await button('Send', dialog()).isDisabled()).toBe(true)
+    await dialog().getByLabel('Key').fill('first')
+    expect(await confirm('Send')).toMatch(/ first \| quorate produce notes --tombstone$/)
+    await shows('tombstone', rows('Records'))
+    expect((await valuesOf('notes')).at(-1)).toBeNull()
+    await rows('Records').getByText('tombstone').click()
+    await shows('This record has no value.')
+    await open('#/topics/notes')
+    await button('Change').click()
+    await dialog().getByLabel('Cleanup policy').selectOption('compact')
+    await shows('Compaction deletes every record that has a newer one', dialog())
+    await shows('This cannot be undone.', dialog())
+    expect(await confirm('Save')).toBe('quorate topic alter notes --cleanup-policy compact')
+    await shows(/^compact$/)
+    expect((await shop.client.admin.describeTopic('notes')).cleanupPolicy).toBe('compact')
+  })
+
   test('a user finds a record by its key, and sees its state in each group', async () => {
     await open('#/topics/orders/records')
     await page.getByLabel('Key').fill('customer-7')

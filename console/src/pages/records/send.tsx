@@ -1,4 +1,4 @@
-// Sends one record to a topic, or sets a timer or a schedule.
+// Sends one record or tombstone to a topic, or sets a timer or a schedule.
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { call } from '../../api/client.ts'
@@ -24,6 +24,11 @@ const wording = {
     confirm: 'Send',
     done: 'The record is stored, and is due',
   },
+  tombstone: {
+    title: 'Send a tombstone to',
+    confirm: 'Send',
+    done: 'The tombstone is stored, and is due',
+  },
   timer: { title: 'Set a timer in', confirm: 'Set', done: 'The timer is set, and is due' },
   schedule: {
     title: 'Set a schedule in',
@@ -39,8 +44,10 @@ export function SendRecord({ topic, first = 'record' }: { topic: string; first?:
   const [headerText, setHeaderText] = useState('')
   const { lines, headers, headerProblem } = parseHeaders(headerText)
   const terms = termsOf(kind, typed)
+  const isTombstone = kind === 'tombstone'
   const run = async (): Promise<VNode> => {
-    const sent = await call('sendRecord', { topic, headers, value, ...terms })
+    const content = isTombstone ? { tombstone: true } : { value }
+    const sent = await call('sendRecord', { topic, headers, ...content, ...terms })
     if (sent.offset === undefined)
       return (
         <>
@@ -57,21 +64,28 @@ export function SendRecord({ topic, first = 'record' }: { topic: string; first?:
     <ActionDialog
       title={`${wording[kind].title} ${topic}`}
       confirm={wording[kind].confirm}
-      command={produceCommand(topic, value, lines, terms)}
+      command={produceCommand(topic, isTombstone ? null : value, lines, terms)}
       isReady={!headerProblem && isComplete(kind, terms)}
       run={run}
     >
-      <TextField
-        label="Value"
-        type="multiline"
-        value={value}
-        onInput={setValue}
-        hint={
-          isJson(value)
-            ? 'Every group of the topic will receive this record.'
-            : 'This is not JSON, so a consumer that expects JSON will fail on it.'
-        }
-      />
+      {isTombstone ? (
+        <p>
+          A tombstone has a key and no value. If the topic is compacted, it deletes the earlier
+          records with that key.
+        </p>
+      ) : (
+        <TextField
+          label="Value"
+          type="multiline"
+          value={value}
+          onInput={setValue}
+          hint={
+            isJson(value)
+              ? 'Every group of the topic will receive this record.'
+              : 'This is not JSON, so a consumer that expects JSON will fail on it.'
+          }
+        />
+      )}
       <div>
         <Segments label="Send as" value={kind} choices={kinds} onInput={setKind} />
       </div>
@@ -93,15 +107,16 @@ export function SendRecord({ topic, first = 'record' }: { topic: string; first?:
 
 function produceCommand(
   topic: string,
-  value: string,
+  value: string | null,
   lines: readonly string[],
   terms: Terms,
 ): string {
   const { key } = terms
   // `produce` takes one record per line, so a value with line breaks must be wrapped in JSON.
-  const isWrapped = value.includes('\n')
-  const input = isWrapped ? JSON.stringify({ key, value }) : value
-  const options = isWrapped ? { '--input': 'jsonl' } : { '--key': key }
+  const isWrapped = value?.includes('\n')
+  const input = isWrapped ? JSON.stringify({ key, value }) : (value ?? key ?? 'KEY')
+  const keyFlags = value === null ? { '--tombstone': true } : { '--key': key }
+  const options = isWrapped ? { '--input': 'jsonl' } : keyFlags
   const produce = command('produce', [topic], {
     ...options,
     '--header': lines,

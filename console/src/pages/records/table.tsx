@@ -2,7 +2,7 @@
 import type { ReadRecord } from '@quorate/protocol/private'
 import type { VNode } from 'preact'
 import { counted, formatBytes } from '../../text/format.ts'
-import { Badge, Bytes, Time } from '../../ui/figures.tsx'
+import { Badge, Bytes, Time, ValueStart } from '../../ui/figures.tsx'
 import { RecordLink } from '../../ui/links.tsx'
 import { Table } from '../../ui/table.tsx'
 
@@ -34,12 +34,12 @@ export function RecordTable({ records }: { records: readonly ReadRecord[] }): VN
         {
           title: 'Value',
           kind: 'wide',
-          cell: ({ value, valueBase64, undecodable }) =>
-            undecodable === undefined ? (
-              <Bytes text={value} base64={valueBase64} />
+          cell: (record) =>
+            record.undecodable === undefined ? (
+              <ValueStart record={record} />
             ) : (
               <Badge tone="bad">
-                A batch of {counted(undecodable, 'record')} cannot be decoded
+                A batch of {counted(record.undecodable, 'record')} cannot be decoded
               </Badge>
             ),
         },

@@ -6,6 +6,7 @@ export const kinds = [
   ['record', 'Record'],
   ['timer', 'Timer'],
   ['schedule', 'Schedule'],
+  ['tombstone', 'Tombstone'],
 ] as const
 export type Kind = (typeof kinds)[number][0]
 
@@ -53,7 +54,7 @@ const repeats = [
 ] as const
 
 function shownFields(kind: Kind, { repeat }: Typed): readonly Name[] {
-  if (kind === 'record') return ['key', 'delay']
+  if (kind === 'record' || kind === 'tombstone') return ['key', 'delay']
   if (kind === 'timer') return ['timer', 'delay']
   return repeat === 'cron' ? ['timer', 'cron', 'timeZone', 'ttl'] : ['timer', 'every', 'ttl']
 }
@@ -67,7 +68,8 @@ export function termsOf(kind: Kind, typed: Typed): Terms {
   return Object.fromEntries(pairs.filter(([, text]) => text !== ''))
 }
 
-export function isComplete(kind: Kind, { timer, delay, cron, every }: Terms): boolean {
+export function isComplete(kind: Kind, { key, timer, delay, cron, every }: Terms): boolean {
+  if (kind === 'tombstone') return key !== undefined
   return kind === 'record' || (timer !== undefined && (delay ?? cron ?? every) !== undefined)
 }
 
@@ -82,6 +84,7 @@ export function TermFields({ kind, typed, onInput }: TermProps): VNode {
     <TextField
       key={name}
       {...fields[name]}
+      {...(kind === 'tombstone' && name === 'key' && { placeholder: 'The key to delete' })}
       value={typed[name]}
       onInput={(text) => onInput({ ...typed, [name]: text })}
     />

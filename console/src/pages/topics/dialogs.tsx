@@ -157,6 +157,8 @@ export function AlterTopic({ topic }: { topic: TopicSummary }): VNode {
   const isFinal =
     isReady &&
     changes.some(({ option, value }) => deletesData(option, currentValue(option, topic), value!))
+  const beginsCompaction =
+    typed['cleanupPolicy']?.includes('compact') && !topic.cleanupPolicy?.includes('compact')
   const run = async (): Promise<string> => {
     await call('alterTopic', { topic: topic.topic, ...fieldsOf(changes) })
     return `Changed ${topic.topic}.`
@@ -178,6 +180,8 @@ export function AlterTopic({ topic }: { topic: TopicSummary }): VNode {
               `${optionLabel(option)} changes from ${topicOptionText(option, currentValue(option, topic))} to ${text}. `,
           )}
           {isFinal && 'Data beyond the new limit is deleted.'}
+          {beginsCompaction &&
+            ' Compaction deletes every record that has a newer one with the same key.'}
         </Notice>
       )}
     </ActionDialog>
