@@ -177,7 +177,7 @@ describe('the console', needs('chromium'), () => {
     expect(await valuesOf('notes')).toEqual(['{"note":"it\'s here"}'])
   })
 
-  test('a user deletes a key with a tombstone, and turns on compaction', async () => {
+  test('a user deletes a key with a tombstone', async () => {
     await open('#/topics/notes/records')
     await button('Send a record').click()
     await button('Tombstone', dialog()).click()
@@ -188,14 +188,6 @@ describe('the console', needs('chromium'), () => {
     expect((await valuesOf('notes')).at(-1)).toBeNull()
     await rows('Records').getByText('tombstone').click()
     await shows('This record has no value.')
-    await open('#/topics/notes')
-    await button('Change').click()
-    await dialog().getByLabel('Cleanup policy').selectOption('compact')
-    await shows('Compaction deletes every record that has a newer one', dialog())
-    await shows('This cannot be undone.', dialog())
-    expect(await confirm('Save')).toBe('quorate topic alter notes --cleanup-policy compact')
-    await shows(/^compact$/)
-    expect((await shop.client.admin.describeTopic('notes')).cleanupPolicy).toBe('compact')
   })
 
   test('a user finds a record by its key, and sees its state in each group', async () => {
@@ -259,10 +251,10 @@ describe('the console', needs('chromium'), () => {
       for await (const { value, key } of shop.client.stream(topic(name, { codec: 'bytes' }), {
         until: 'end',
       }))
-        all.push(`${key} ${Buffer.from(value).toString('base64')}`)
+        all.push(`${key} ${value && Buffer.from(value).toString('base64')}`)
       return all.sort()
     }
-    expect(await contents('copies')).toHaveLength(5)
+    expect(await contents('copies')).toHaveLength(6)
     expect(await contents('copies')).toEqual(await contents('notes'))
   })
 
@@ -284,17 +276,25 @@ describe('the console', needs('chromium'), () => {
     expect(await rows('Records').count()).toBe(2)
   })
 
-  test('a user shortens the retention of a topic, and then deletes it', async () => {
+  test('a user shortens the retention of a topic, turns on compaction, and then deletes it', async () => {
     await open('#/topics/copies')
     await button('Change').click()
     await dialog().getByLabel('Retention', { exact: true }).fill('12h')
     await shows('This cannot be undone.', dialog())
     expect(await confirm('Save')).toBe('quorate topic alter copies --retention 12h')
     expect((await shop.client.admin.describeTopic('copies')).retentionMs).toBe(12 * 3_600_000)
+    await button('Change').click()
+    await dialog().getByLabel('Cleanup policy').selectOption('compact')
+    await dialog().getByLabel('Min compaction lag').fill('1h')
+    await shows('Compaction deletes every record that has a newer one', dialog())
+    await shows('This cannot be undone.', dialog())
+    expect(await confirm('Save')).toMatch(/ --cleanup-policy compact --min-compaction-lag 1h$/)
+    await shows(/^compact$/, page.locator('main'))
+    expect((await shop.client.admin.describeTopic('copies')).cleanupPolicy).toBe('compact')
     await button('Delete').click()
     expect(await button('Delete', dialog()).isDisabled()).toBe(true)
     await dialog().getByRole('textbox').fill('copies')
-    await shows('with 8 records', dialog())
+    await shows('with 9 records', dialog())
     await confirm('Delete')
     await link('orders').waitFor()
     expect((await shop.client.admin.listTopics()).map((each) => each.topic)).not.toContain('copies')
