@@ -8,6 +8,7 @@ import { backupMutants } from './backup-mutants.ts'
 import { combinedMutants } from './combined-mutants.ts'
 import { fabricMutants } from './fabric-mutants.ts'
 import { groupMutants } from './group-mutants.ts'
+import { growthMutants } from './growth-mutants.ts'
 import { heldMutants } from './held-mutants.ts'
 import { kafkaMutants } from './kafka-mutants.ts'
 import { lifeMutants } from './life-mutants.ts'
@@ -32,6 +33,7 @@ export const mutants: readonly Mutant[] = [
   ...zoneMutants,
   ...backupMutants,
   ...kafkaMutants,
+  ...growthMutants,
 ]
 
 export function mutantOf(name: string): Mutant {

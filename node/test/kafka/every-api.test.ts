@@ -158,6 +158,10 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
     manages('new', (by) => by.create('new')),
     reads(['manage dry'], (by) => by.create('dry', {}, {}, true)),
   ],
+  CreatePartitions: [
+    manages('growing', (by) => admin.create('growing') && by.grow('growing', 7)),
+    reads(['manage growing'], (by) => by.grow('growing', 8, { validateOnly: true })),
+  ],
   DeleteTopics: [
     manages('old', (by) => admin.create('old') && by.remove('old')),
     manages('old', (by) => by.remove(null, admin.topic('old', true).topicId)),

@@ -38,6 +38,11 @@ export class TopicsClient extends KafkaTestClient {
     return this.request('CreateTopics', { topics: [topic], validateOnly }).topics[0]!
   }
 
+  grow(name: string, count: number, { validateOnly = false, brokerIds = [] as number[] } = {}) {
+    const topics = [{ name, count, assignments: brokerIds.length > 0 ? [{ brokerIds }] : null }]
+    return this.request('CreatePartitions', { topics, validateOnly }).results[0]!
+  }
+
   remove(name: string | null, topicId = '0'.repeat(32)) {
     return this.request('DeleteTopics', { topics: [{ name, topicId }], timeoutMs: 0 }).responses[0]!
   }

@@ -120,6 +120,12 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
       ...['fetches inside a gap', 'lost memberships', 'restored offsets'],
     ]),
   }),
+  'sim-streams': ({ runs }) => ({
+    'growth records in added partitions': 3 * runs,
+    'growth additions under faults': runs / 2,
+    ...atLeastOnce('growth', ['transactions acked', 'deliveries within a rate']),
+    'backup partitions added after a restore': 0,
+  }),
   'sim-mixed': () => ({ 'users changes with unconfirmed nodes': 0 }),
   'sim-membership': () => ({
     ...atLeastOnce('change', [

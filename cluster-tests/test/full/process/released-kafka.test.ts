@@ -1,4 +1,5 @@
 // The clients of the releases, the command line and the HTTP API read what a real Kafka producer has written.
+// The same cluster shows that those clients fail on a topic that has gained partitions.
 
 import { PlannedCluster, quorate } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -46,6 +47,33 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
       )
     }
   })
+
+  test.each(releases)(
+    'in an added partition make the $commit client fail, not skip them',
+    async (release) => {
+      await using client = await cluster.connect()
+      const released = await ReleasedClient.connect(release, cluster.servers)
+      onTestFinished(() => released.stop())
+      const [name, unchanged] = [`grown-${release.commit}`, `unchanged-${release.commit}`]
+      for (const each of [name, unchanged]) await released.call('createTopic', each)
+      // The client now has a route with one partition, which stays empty.
+      expect(await released.call('read', name)).toEqual([])
+      await expect(client.admin.alterTopic(name, { partitions: 2 })).rejects.toMatchObject({
+        code: 'QUORATE_TOPIC_IN_USE',
+      })
+      await client.admin.alterTopic(name, { partitions: 2, force: true })
+      await produce(name, 'added', '-p', '1')
+      const reason = `partitions were added to ${name}`
+      await expect(released.call('read', name)).rejects.toThrow(reason)
+      await expect(released.call('send', name, 'refused')).rejects.toThrow(reason)
+      if (release.level >= levelOf.groups)
+        await expect(released.call('drain', name)).rejects.toThrow(reason)
+      const offsets = await client.admin.offsets(name, { at: 'latest' })
+      expect(offsets.map(({ offset }) => offset)).toEqual([0, 1])
+      await released.call('send', unchanged, 'kept')
+      expect(await released.call('read', unchanged)).toEqual(['kept'])
+    },
+  )
 
   test('are read whole by the command line, and over HTTP at every node', async () => {
     await using client = await cluster.connect()

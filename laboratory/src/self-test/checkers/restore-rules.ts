@@ -10,7 +10,7 @@ import { cursors } from '@quorate/node/partition/parts/cursors'
 import { deadLetters } from '@quorate/node/partition/parts/dead-letters'
 import { delays } from '@quorate/node/partition/parts/delays'
 import { holds } from '@quorate/node/partition/parts/holds'
-import { type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
+import { parseShardKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { kafkaTopicName, topicOption } from '@quorate/protocol/private'
 import type { CommitHistory, TransactionStep } from '../../simulator/checkers/commit-history.ts'
 import type { BackupImage, ImageRecord, PartitionImage } from './backup-image.ts'
@@ -119,7 +119,7 @@ function checkIds({ before, old, siblings, own }: ObservedRestore): string[] {
   for (const [counter, { first }] of own.issued) {
     // Terms never leave their cluster except together with a topic id or an offset, so two restores may share them.
     const earlier = counter.startsWith('terms') ? [old] : [old, ...siblings]
-    const isRestored = counter === 'producer ids' || hasShard(before, counter.split(' ').at(-1)!)
+    const isRestored = counter === 'producer ids' || hasTopicOf(before, counter.split(' ').at(-1)!)
     const last = Math.max(...earlier.map(({ issued }) => issued.get(counter)?.last ?? -1))
     if (isRestored && first <= last)
       wrong.push(`the ${counter} continue at ${first}, but another history has reached ${last}`)
@@ -140,8 +140,10 @@ function checkIds({ before, old, siblings, own }: ObservedRestore): string[] {
   return wrong
 }
 
-function hasShard({ backup }: BackupImage, key: ShardKey): boolean {
-  return backup.manifest.shards.some(({ shard }) => shardKey(shard) === key)
+/** Returns true if the backup has the shard's topic. A partition that is added later must not reuse ids either. */
+function hasTopicOf({ backup }: BackupImage, key: ShardKey): boolean {
+  const { topicId } = parseShardKey(key)
+  return backup.manifest.shards.some(({ shard }) => shard.topicId === topicId)
 }
 
 /** Returns all steps of transactions in a restored partition, since the partition was created in the old cluster. */

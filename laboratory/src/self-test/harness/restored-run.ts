@@ -53,6 +53,7 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   kafka?.resume(cluster, before, traffic.observed)
   traffic.send()
   traffic.awaitSends()
+  count('partitions added after a restore', traffic.grow())
   traffic.send()
   const struck = cluster.nodes[simulation.random.integer('restored/power', plan.nodes)]!
   struck.crash('power')

@@ -15,6 +15,7 @@ import { Operator } from '../faults/operator.ts'
 import { CombinedTraffic } from '../workloads/combined-traffic.ts'
 import { CoreTraffic } from '../workloads/core-traffic.ts'
 import { GroupTraffic } from '../workloads/group-traffic.ts'
+import { GrowthTraffic } from '../workloads/growth-traffic.ts'
 import { HeldTraffic } from '../workloads/held-traffic.ts'
 import { RemadeTopics } from '../workloads/remade-topics.ts'
 import { TimerTraffic, timersStartMs } from '../workloads/timer-traffic.ts'
@@ -64,6 +65,7 @@ class Run {
   readonly #users: UserTraffic | undefined
   readonly #timers: TimerTraffic | undefined
   readonly #kafka: KafkaRun | undefined
+  readonly #growth: GrowthTraffic | undefined
   readonly #zones: ZoneChecks | undefined
   readonly #backups: SimulatedBackups | undefined
   readonly #churn: TopicChurn
@@ -103,6 +105,7 @@ class Run {
     this.#users = plan.users && new UserTraffic(this.#cluster, plan.users, { leaving, isLost })
     this.#timers = plan.timers && new TimerTraffic(this.#cluster, this.#workload)
     this.#kafka = plan.kafka && new KafkaRun(this.#cluster, plan.kafka, this.#workload)
+    this.#growth = plan.growth && new GrowthTraffic(this.#cluster, plan.growth, this.#workload)
     this.#zones = plan.zones && new ZoneChecks(this.#cluster, this.#workload)
     this.#backups = plan.backup && new SimulatedBackups(this.#cluster, plan.backup, this.#kafka)
     this.#churn = new TopicChurn(this.#cluster, this.#workload)
@@ -179,6 +182,7 @@ class Run {
         ? [['held records do not settle after healing', () => held.settleAll()] as const]
         : []),
       ...(this.#timers ? [ofTimers] : []),
+      ...(this.#growth ? [['the growing topic', () => this.#finishGrowth()] as const] : []),
       ['nodes do not agree on the users after healing', () => this.#users?.allAgree() ?? true],
       ['core messages are lost after healing', () => this.#core.everythingArrives(coreMs)],
       ['replicas do not become equal after healing', () => this.#checks.becomeEqual()],
@@ -271,6 +275,12 @@ class Run {
     return this.#kafka?.finish(() => isWaiting() && this.#callBack(() => true, 0)) ?? true
   }
 
+  #finishGrowth(): boolean {
+    const wrong = this.#growth?.finish() ?? []
+    this.#violations.push(...wrong)
+    return wrong.length === 0
+  }
+
   #settleTimers(): boolean {
     const wrong = this.#timers!.finish()
     this.#violations.push(...wrong)
@@ -340,6 +350,7 @@ class Run {
       this.#held?.sideTopic.idle !== false &&
       all.every((partition) => this.#cluster.leaderOf(partition) !== undefined)
     if (!this.#cluster.waitUntil(led, formMs) || this.#kafka?.prepare() === false) return false
+    if (this.#growth?.prepare() === false) return false
     return (this.#timers?.createTopic() ?? true) && (this.#combined?.createTopics() ?? true)
   }
 
@@ -353,6 +364,7 @@ class Run {
     this.#users?.start()
     this.#timers?.start()
     this.#kafka?.start()
+    this.#growth?.start()
     this.#zones?.start()
     this.#backups?.start()
     this.#churn.start()
@@ -368,6 +380,7 @@ class Run {
     this.#users?.stop()
     this.#timers?.stop()
     this.#kafka?.stop()
+    this.#growth?.stop()
     this.#churn.stop()
     this.#remade.stop()
     this.#core.stop()
@@ -516,6 +529,7 @@ class Run {
       ...(this.#zones && { zoneOutages: this.#zones.survived }),
       ...(this.#backups && { backup: this.#backups.tally }),
       ...(this.#kafka && { kafka: this.#kafka.tally }),
+      ...(this.#growth && { growth: this.#growth.tally }),
       ...(this.#mistake && { mistake: this.#mistake.tally }),
       ...(this.#cluster.fabric && { fabric: this.#cluster.fabric.tally }),
       history,

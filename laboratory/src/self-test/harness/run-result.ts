@@ -77,6 +77,8 @@ export interface RunResult {
   readonly backup?: Readonly<Record<string, number>>
   /** In a fault plan with Kafka clients, the number of responses by API and error, and of events such as restarts. */
   readonly kafka?: Readonly<Record<string, number>>
+  /** In a fault plan with a growing topic, the number of additions, of sends by outcome, and of checked records. */
+  readonly growth?: Readonly<Record<string, number>>
   /** In a fault plan with a mistake, how many directories were replaced, and what came of that. */
   readonly mistake?: Readonly<Record<string, number>>
   /** In a fault plan with a fabric, how many messages, slow consumers, ends of streams and checked bytes there were. */
@@ -160,6 +162,7 @@ export class Totals {
     this.#add('timers ', result.timers ?? {})
     this.#add('backup ', result.backup ?? {})
     this.#add('kafka ', result.kafka ?? {})
+    this.#add('growth ', result.growth ?? {})
     this.#add('mistake ', result.mistake ?? {})
     this.#add('fabric ', result.fabric ?? {})
     if (result.zoneOutages !== undefined) this.#add('', { zoneOutages: result.zoneOutages })

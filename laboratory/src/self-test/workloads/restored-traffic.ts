@@ -15,6 +15,7 @@ import { kafkaTopicName } from '@quorate/protocol/private'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { makeValue } from '../../simulator/history/values.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
+import { growingTopicName } from '../../simulator/plan/plan-growth.ts'
 import type { BackupImage, PartitionImage } from '../checkers/backup-image.ts'
 import { deliveryKey, type Observed } from '../checkers/restore-rules.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
@@ -85,6 +86,15 @@ export class RestoredTraffic {
       this.#sendOne(topicName, partition, false)
       this.#sendOne(topicName, partition, true)
     }
+  }
+
+  /** Adds a partition that the lost history may have had too, if the backup has the growing topic. Returns how many. */
+  grow(): number {
+    const before = this.#before.metadata.topicByName(growingTopicName)?.partitions.length
+    if (before === undefined) return 0
+    this.#ask('alter', growingTopicName, undefined, { partitions: before + 1, force: true })
+    for (const isDelayed of [false, true]) this.#sendOne(growingTopicName, before, isDelayed)
+    return 1
   }
 
   awaitSends(): void {

@@ -18,6 +18,9 @@ import type { Workload } from './workload.ts'
 /** The simulated time at which the cluster starts. It is 7 s before an even minute, so that cron schedules tick. */
 export const timersStartMs: number = 120_000 - (simulatedEpochMs % 120_000) - 7_000
 
+/** The number of partitions with which the timers' topic is created. */
+export const timerPartitions = 2
+
 const callOptions = { deadlineMs: 5_000, repeatable: true }
 const pollMs = 500
 const createMs = 60_000
@@ -68,7 +71,13 @@ export class TimerTraffic {
     const { plan, timers, simulation } = this.#cluster
     const { segmentBytes, retentionBytes, retentionMs, segmentMs } = plan.settings
     const body = {
-      ...{ partitions: 2, replicas: plan.workload.replicas, segmentBytes, retentionMs, segmentMs },
+      ...{
+        partitions: timerPartitions,
+        replicas: plan.workload.replicas,
+        segmentBytes,
+        retentionMs,
+        segmentMs,
+      },
       ...(retentionBytes > 0 && { retentionBytes }),
     }
     const untilMs = simulation.nowMs + createMs

@@ -28,6 +28,7 @@ import { BackupWitness } from './backup-witness.ts'
 import { CombinedWitness } from './combined-witness.ts'
 import { ClusterFabric } from './fabric.ts'
 import { GroupWitness } from './group-witness.ts'
+import { GrowthWitness } from './growth-witness.ts'
 import { HeldWitness } from './held-witness.ts'
 import { KafkaWitness } from './kafka-witness.ts'
 import { dataFolder, type NodeDependencies, SimulatedNode } from './simulated-node.ts'
@@ -125,6 +126,7 @@ export class SimulatedCluster implements Aim {
   readonly combined: CombinedWitness
   readonly timers: TimerWitness = new TimerWitness(this)
   readonly backups: BackupWitness = new BackupWitness(this)
+  readonly growth: GrowthWitness = new GrowthWitness(() => this.simulation.nowMs)
   readonly kafka: KafkaWitness = new KafkaWitness()
   /** Descriptions of failures that a correct node or client never has. Each counts as a violation. */
   readonly alarms: string[] = []
@@ -357,7 +359,8 @@ export class SimulatedCluster implements Aim {
   #environment(node: string, given: NodeEnvironment): NodeEnvironment {
     const { held, groups, combined, timers, backup, kafka } = this.plan
     const first = (held ? this.held : groups ? this.groups : combined && this.combined)?.of(node)
-    const second = timers ? this.timers.of(node, first) : first
+    const grown = this.plan.growth ? this.growth.of(first) : first
+    const second = timers ? this.timers.of(node, grown) : grown
     const third = backup ? this.backups.of(node, second) : second
     const witness = kafka ? this.kafka.of(node, third) : third
     const environment = { ...given, ...this.fabric?.node(node), ...(witness && { witness }) }

@@ -18,6 +18,7 @@ import {
   tameMembers,
   tameVersion,
 } from './plan-features.ts'
+import { tameGrowth } from './plan-growth.ts'
 import { tameKafka } from './plan-kafka.ts'
 import { limitNames, type PlanLimitName } from './plan-limits.ts'
 import {
@@ -179,7 +180,7 @@ const inGroups =
 
 /** Returns one function for each of the `tame` values, which sets it in that section if the plan has the section. */
 function inSection<
-  Name extends 'held' | 'users' | 'timers' | 'backup' | 'mistake' | 'fabric' | 'kafka',
+  Name extends 'held' | 'users' | 'timers' | 'backup' | 'mistake' | 'fabric' | 'growth' | 'kafka',
 >(section: Name, tame: Partial<NonNullable<Plan[Name]>>): ((plan: Plan) => Plan)[] {
   return Object.entries(tame).map(
     ([name, value]) =>
@@ -220,6 +221,7 @@ const combinedTamings: readonly ((plan: Plan) => Plan)[] = [
 const tamings: readonly ((plan: Plan) => Plan)[] = [
   ...inSection('backup', tameBackup),
   ...inSection('kafka', tameKafka),
+  ...inSection('growth', tameGrowth),
   ...inSection('mistake', tameMistake),
   ...inSection('held', tameHeld),
   ({ provoke: _, ...plan }) => plan,

@@ -12,6 +12,7 @@ import { backupFields, losses, type PlanBackup } from './plan-backup.ts'
 import { groupSchema, groupsMax } from './plan-consumers.ts'
 import { fabricFields, type PlanFabric } from './plan-fabric.ts'
 import { combinedSchema } from './plan-features.ts'
+import { growthFields, type PlanGrowth } from './plan-growth.ts'
 import { kafkaFields, type PlanKafka } from './plan-kafka.ts'
 import { limitFields, type PlanLimits } from './plan-limits.ts'
 import { mistakeFields, type PlanMistake } from './plan-mistake.ts'
@@ -154,6 +155,8 @@ const planFields = {
   timers: s.optional(section<PlanTimers>(timerFields)),
   /** Kafka clients that use the topic beside the native ones. Defaults to none. */
   kafka: s.optional(section<PlanKafka>(kafkaFields)),
+  /** A topic that gains partitions while it is used. It needs `kafka`. Defaults to none. */
+  growth: s.optional(section<PlanGrowth>(growthFields)),
   /** Backups, the loss of a majority, and restores onto new clusters. Defaults to none. */
   backup: s.optional(section<PlanBackup>(backupFields)),
   /** Makes nodes and clients reach each other through a simulated NATS cluster. By default they connect directly. */
@@ -229,6 +232,8 @@ function sectionsProblem(plan: Plan): string | undefined {
     return '"timers.relay" cannot be used with "groups" or "combined", because it creates its own group'
   if (plan.kafka && (plan.fabric || combined?.upgradeAtMs))
     return '"kafka" cannot be used with "fabric" or "combined.upgradeAtMs"'
+  if (plan.growth && !plan.kafka)
+    return '"growth" needs "kafka", which waits for their feature level'
   if (backup && backup.loss !== losses.none && nodes === 1)
     return '"backup.loss" needs 3 or 5 nodes, so that one of them survives'
   // The checks need a second node, and compare the records on its disk before and after the mistake.

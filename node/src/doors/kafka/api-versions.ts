@@ -13,7 +13,6 @@ export const unservedApis: Readonly<Record<number, string>> = {
   31: 'DeleteAcls',
   34: 'AlterReplicaLogDirs',
   35: 'DescribeLogDirs',
-  37: 'CreatePartitions',
   43: 'ElectLeaders',
   45: 'AlterPartitionReassignments',
   46: 'ListPartitionReassignments',

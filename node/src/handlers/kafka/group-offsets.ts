@@ -14,12 +14,14 @@ import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { sleep, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
+import { isAddedAfter } from '../../metadata/state.ts'
 import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
 import type { TransactionDirectory } from '../../partition/kafka/transaction-directory.ts'
 import type { CommittedOffset } from '../../partition/parts/kafka-change.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { groupAtTopic } from '../common/group-lookup.ts'
 import { synchronize } from '../common/metadata.ts'
 import { askCoordinator, whileCoordinating } from './coordinator.ts'
 import { makeRoomForGroup } from './group-admin.ts'
@@ -158,7 +160,8 @@ function* handleFetch(
             ? withoutError(asked).flatMap((each) => groups.offsetAt(group, each) ?? [])
             : groups.offsetsOf(group)
         })
-  const byKey = new Map<string, FoundOffset>(found.map((each) => [shardKey(each), each]))
+  const all = [...startsInAddedPartitions(context, group), ...found]
+  const byKey = new Map<string, FoundOffset>(all.map((each) => [shardKey(each), each]))
   for (const [key, partition] of unstable) byKey.set(key, partition)
   return (asked ?? visiblePartitions(context, request, [...byKey.values()])).map(
     ({ name, partitions }) => ({
@@ -177,6 +180,22 @@ function* handleFetch(
       }),
     }),
   )
+}
+
+/**
+ * Returns offset 0 for each partition that was added to a topic after the group's first commit there. Without an offset,
+ * a consumer with `auto.offset.reset=latest` would skip what was sent before it noticed the partition.
+ */
+function startsInAddedPartitions(context: Context, group: string): FoundOffset[] {
+  return context
+    .metadata()
+    .state.groups.ofName(group)
+    .flatMap((record) => {
+      const { topic } = groupAtTopic(context, record)
+      return (topic.growths === undefined ? [] : topic.partitions)
+        .filter(({ partition }) => isAddedAfter(topic, partition, record))
+        .map(({ partition }) => ({ topicId: topic.id, partition, offset: 0 }))
+    })
 }
 
 /** Groups partitions by topic, and leaves out the topics that are deleted or that the caller may not describe. */

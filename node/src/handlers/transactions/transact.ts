@@ -46,6 +46,7 @@ export type TransactContext = Needs<
   | 'host'
   | 'metadataLog'
   | 'peers'
+  | 'olderClients'
 >
 
 function handleClock(context: TransactContext, request: ApiRequest<'clock'>): undefined {
@@ -55,6 +56,46 @@ function handleClock(context: TransactContext, request: ApiRequest<'clock'>): un
 }
 
 function handleTransact(context: TransactContext, request: ApiRequest<'transact'>): undefined {
+  const { operations } = request.body
+  const isUnknown = ({ topicId, partition }: PartitionName): boolean =>
+    lacksPartition(context, {
+      topicId: context.cluster.topicIds.fromClient(topicId) ?? 0,
+      partition,
+    })
+  if (
+    request.caller.isTrustedPeer ||
+    !operations.some((each) => partitionsNamedBy(each).some(isUnknown))
+  )
+    serveTransact(context, request)
+  else
+    afterCatchingUp(context, (isCurrent) => {
+      if (isCurrent) serveTransact(context, request)
+      else request.respond({ results: allRefused(operations, 'QUORATE_OVERLOADED') })
+    })
+}
+
+function partitionsNamedBy(operation: TransactOperation): readonly PartitionName[] {
+  if (operation.kind === 'hold') return [operation.home]
+  return operation.kind === 'commit' ? operation.others : []
+}
+
+/** Returns true if this node knows the topic but not the partition, which may just have been added. */
+function lacksPartition(context: TransactContext, { topicId, partition }: ShardId): boolean {
+  return (
+    partition >=
+    (context.metadata().topicById(topicId)?.partitions.length ?? Number.POSITIVE_INFINITY)
+  )
+}
+
+/** Makes a linearizable read of the metadata. `done` gets false if that has failed. */
+function afterCatchingUp(
+  { host, metadataLog }: TransactContext,
+  done: (isCurrent: boolean) => void,
+): void {
+  metadataLog.synchronize(host.monotonicMs() + attemptMs, (outcome) => done('value' in outcome))
+}
+
+function serveTransact(context: TransactContext, request: ApiRequest<'transact'>): void {
   const { operations, partition, ...asked } = request.body
   // Trust only requests that a node makes on its own behalf. A request that it forwards for a client is checked like
   // any client request.
@@ -75,6 +116,12 @@ function handleTransact(context: TransactContext, request: ApiRequest<'transact'
         ? refusalOf(context, request, transactNeeds(operation, asked.topicId))
         : undefined
       if (refusal !== undefined) throw refusal
+      // An older client may still finish a transaction whose records are held.
+      const tooOld =
+        'batch' in operation && operation.batch.byteLength > 0
+          ? context.olderClients.admit(request.caller, context.metadata().topicById(topicId))
+          : undefined
+      if (tooOld !== undefined) throw tooOld
       if (operation.kind === 'check-delay') return checkDelay(context, topicId, operation.dueMs)
       admitted.push(isNodesOwn ? ofPeer(operation) : ofClient(context, shard, operation))
       return undefined
@@ -284,6 +331,15 @@ export function transactAt(
   done: Transacted,
   onBehalfOf?: AuditActor,
 ): void {
+  if (lacksPartition(context, shard)) {
+    // Either this node's metadata lags, or the partition was lost with the end of the metadata log in a salvage. A lost
+    // partition must count as gone, or its transactions would wait forever.
+    afterCatchingUp(context, (isCurrent) => {
+      const isLost = isCurrent && lacksPartition(context, shard)
+      done(allRefused(operations, isLost ? 'QUORATE_UNKNOWN_TOPIC' : 'QUORATE_NOT_LEADER'))
+    })
+    return
+  }
   const leader = context.cluster.leaders.get(shard)?.node ?? context.cluster.self
   if (leader === context.cluster.self || isDeleted(context, shard.topicId)) {
     if (onBehalfOf === undefined) transactHere(context, shard, operations.map(ofPeer), done)

@@ -187,6 +187,19 @@ export const topicAdapters = {
     return { topics }
   },
 
+  *CreatePartitions(exchange, { topics, validateOnly: dryRun }) {
+    const wanted = distinct(topics, ({ name }) => name)
+    const results = yield* serveEach(exchange, wanted, function* ({ name, ...topic }) {
+      const isPlacedManually = (topic.assignments?.length ?? 0) > 0
+      const body = { partitions: topic.count, isPlacedManually, dryRun }
+      const outcome = topic.isRepeated
+        ? refused('the topic is named more than once')
+        : yield* attempt(exchange, 'kafka-create-partitions', { topic: name, body })
+      return { name, ...statusOf(outcome) }
+    })
+    return { results }
+  },
+
   *DeleteTopics(exchange, request) {
     const named = [...new Set(request.topicNames)].map((name) => ({ name }))
     const wanted = [...named, ...referencesOf(request.topics)]

@@ -610,6 +610,23 @@ export const messages = {
       sessionLifetimeMs: int64.since(1),
     }),
   },
+  CreatePartitions: {
+    key: 37,
+    versions: { min: 0, max: 3, flexible: 2 },
+    request: struct({
+      topics: structs({
+        name: string,
+        count: int32,
+        assignments: structs({ brokerIds: array(int32) }).orNull(),
+      }),
+      timeoutMs: int32.or(60_000),
+      validateOnly: bool,
+    }),
+    response: struct({
+      throttleTimeMs: int32.or(0),
+      results: structs({ name: string, errorCode: int16, errorMessage: string.orNull() }),
+    }),
+  },
   DeleteGroups: {
     key: 42,
     versions: { min: 0, max: 2, flexible: 2 },
