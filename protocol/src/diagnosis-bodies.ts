@@ -41,6 +41,7 @@ export type BacklogVerdict =
   | 'handlers-fail'
   | 'schedule-ahead'
   | 'restored-half-messages'
+  | 'compaction-stopped'
   | 'healthy'
 const verdict: Schema<BacklogVerdict> = { type: 'string', description: 'a verdict of doctor' }
 

@@ -160,8 +160,10 @@ export { refusalText } from './receipt-text.ts'
 export { type ReceivedMessage, receivedMessage } from './receive-bodies.ts'
 export {
   nativeBatchBytesMax,
+  sealBatch,
   validateKafkaBatch,
   withoutTransactionalFlag,
+  writeBatchHeader,
 } from './record-batch.ts'
 export { duration, type ReadRecord, type RecordContent, readRecord } from './record-bodies.ts'
 export { binaryHeaders, recordContent } from './record-content.ts'
@@ -230,7 +232,14 @@ export {
 export { failedAttempt } from './trace-bodies.ts'
 export { transactionSummary } from './transaction-bodies.ts'
 export { readUtf8, utf8Bytes } from './utf8.ts'
-export { VarintReader, writeVarlong } from './varint.ts'
+export {
+  skipField,
+  VarintReader,
+  varintByteLength,
+  varlongByteLength,
+  writeVarint,
+  writeVarlong,
+} from './varint.ts'
 
 /** Whether a topic name or pattern contains `*` or `>`. It does not check that the pattern is valid. */
 export function hasWildcard(pattern: string): boolean {

@@ -218,6 +218,8 @@ const replicaFields = {
   endOffset: integer,
   /** The offsets that restores have skipped, each range without its `to`. It is absent if there are none. */
   gaps: optional(offsetGaps),
+  /** The number of readable records. It is present once compaction has run, because the offsets then have gaps. */
+  records: optional(count),
   sizeBytes: count,
   /** Says why this replica has halted. It is absent unless `role` is `halted`. */
   halted: optional(text),

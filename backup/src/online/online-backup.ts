@@ -319,7 +319,9 @@ class OnlineBackup {
 
   #overtakenError(shard: ShardId): Error {
     const detail = `retention overtook the copy of ${this.#nameOf(shard)} ${retentionTriesMax} times`
-    return incomplete(`${detail}; raise --rate, or give the topic a longer retention`)
+    return incomplete(
+      `${detail}; raise --rate, or give the topic a longer retention or compaction lag`,
+    )
   }
 
   #nameOf(shard: ShardId): string {

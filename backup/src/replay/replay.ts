@@ -7,9 +7,12 @@ import {
   type MetadataResult,
   type TopicMetadata,
 } from '@quorate/node/metadata/machine'
+import { compacts } from '@quorate/node/metadata/topic-config'
+import { retirableRoll } from '@quorate/node/partition/compaction/pass-plan'
 import { type ApplyResult, PartitionMachine } from '@quorate/node/partition/machine/machine'
 import { delays } from '@quorate/node/partition/parts/delays'
 import { holds } from '@quorate/node/partition/parts/holds'
+import { kept } from '@quorate/node/partition/parts/kept'
 import { MachineDisagreement } from '@quorate/node/replication/disagreement'
 import type { StateReader } from '@quorate/node/replication/state-intake'
 import { sameChain } from '@quorate/node/storage/log/chain'
@@ -89,12 +92,15 @@ export function replayPartition(
 /**
  * Returns true if the log refers to held records that it does not contain, so that it cannot be restored. Before
  * retention deletes a segment, the leader copies its held records to the end of the log. A log that is cut short can
- * lack both the segment and the copies.
+ * lack both the segment and the copies. The same applies to the records that compaction has kept.
  */
 export function lacksHeldRecords(source: BackupFolder, partition: BackupPartition): boolean {
   const machine = replayPartition(source, partition)
   const parts = [machine.part(holds), machine.part(delays)]
-  return parts.some((part) => part.heldThrough(partition.shard.start.index).length > 0)
+  const { index } = partition.shard.start
+  if (parts.some((part) => part.heldThrough(index).length > 0)) return true
+  const isCompacted = compacts(partition.topic.config) || machine.part(kept).end > 0
+  return isCompacted && retirableRoll(machine).index < index
 }
 
 function loadState<Machine extends Replayable<Result>, Result>(

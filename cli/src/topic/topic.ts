@@ -420,7 +420,9 @@ export function sizeOf(partitions: readonly PartitionDescription[]): TopicSize |
   for (const { replicas } of partitions) {
     const leader = replicas.find(({ role }) => role === 'leader')
     if (leader === undefined || leader.role === 'unreachable') return undefined
-    records += new OffsetGaps(leader.gaps).recordsBetween(leader.startOffset, leader.endOffset)
+    records +=
+      leader.records ??
+      new OffsetGaps(leader.gaps).recordsBetween(leader.startOffset, leader.endOffset)
     bytes += leader.sizeBytes
   }
   return { records, bytes }

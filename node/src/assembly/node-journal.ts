@@ -19,6 +19,8 @@ const alarming: ReadonlySet<string> = new Set([
   'replica.drop-failed',
   'checkpoint.failed',
   'retention.failed',
+  'compaction.failed',
+  'compaction.stopped',
   'replication.damaged-message',
   'disk.stalled',
   'group.dead-letters-wait',
@@ -37,6 +39,7 @@ const alarming: ReadonlySet<string> = new Set([
 const workOfEvent: Readonly<Record<string, WorkName>> = {
   'checkpoint.failed': 'checkpoint',
   'retention.failed': 'retention',
+  'compaction.failed': 'retention',
 }
 
 export class NodeJournal {

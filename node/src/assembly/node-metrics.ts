@@ -12,6 +12,7 @@ import { backupTimeLevel } from '../limits/level.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Metrics } from '../observe/metrics.ts'
 import type { NodeChecks } from '../partition/checks/node-checks.ts'
+import type { NodeCompaction } from '../partition/compaction/node-compaction.ts'
 import { heldBytesOf } from '../partition/held/held-bytes.ts'
 import type { NodeHolds } from '../partition/held/node-holds.ts'
 import type { PartitionMachine } from '../partition/machine/machine.ts'
@@ -91,6 +92,7 @@ export function registerNodeMetrics(metrics: Metrics, sources: MetricSources): v
     wallMs: () => leadership.clocks.wallMs(),
   })
   registerHeldMetrics(metrics, shared.held)
+  registerCompactionMetrics(metrics, shared.compaction)
   registerCheckMetrics(metrics, shared.checks)
   registerMeshMetrics(metrics, open.mesh())
   registerStorageMetrics(metrics, sources.storage)
@@ -292,6 +294,19 @@ function registerDamageMetrics(metrics: Metrics, storage: Storage): void {
     'quorate_storage_repaired_entries_total',
     'Damaged log entries that were recovered, either from another node or by reading them again.',
     () => sum('repaired'),
+  )
+}
+
+function registerCompactionMetrics(metrics: Metrics, { counts }: NodeCompaction): void {
+  metrics.counterRead(
+    'quorate_compaction_read_bytes_total',
+    'Bytes that the leaders on this node have read from their logs in order to compact them.',
+    () => counts.readBytes,
+  )
+  metrics.counterRead(
+    'quorate_compaction_copied_bytes_total',
+    'Bytes of surviving records that the leaders on this node have appended to their logs again.',
+    () => counts.copiedBytes,
   )
 }
 

@@ -42,6 +42,8 @@ import { firstLevel } from '@quorate/protocol/private'
  *   to a restored topic begins with a restore entry, and a request between nodes asks how a topic is used.
  *   Kafka transactions add changes to compound entries, rows to the section of holds, a section for the transactional
  *   ids in `$kafka`, the operation `kafka-release` and a lookup between nodes, and the grant `transactional-id`.
+ *   Compaction adds the change `keep` to compound entries, a section to the partition state, and a request between
+ *   nodes that checks where a new group may start.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

@@ -208,6 +208,22 @@ export const limitTable = {
     error: 'none',
     about: 'Longest time that retention waits for replicas that are catching up.',
   },
+  compactionMapBytes: {
+    value: 64 * mib,
+    unit: 'bytes',
+    error: 'none',
+    about:
+      'Memory for the keys of one pass of compaction, which is enough for 1.6 million keys. The ' +
+      'leaders of a node share the same amount again for the keys that they remember between passes.',
+  },
+  compactionStepBytes: {
+    value: 4 * mib,
+    unit: 'bytes',
+    error: 'none',
+    about:
+      'Growth of a compacted partition after which its leader checks whether a pass is due, unless ' +
+      'its segments are smaller. A large partition is checked whenever it has grown by a tenth.',
+  },
   snapshotBytesPerSecond: {
     value: 32 * mib,
     unit: 'bytes',

@@ -45,6 +45,13 @@ export function idempotencyWindowOf(config: TopicConfig): number {
   return config.idempotencyWindowMs ?? topicOptions.idempotencyWindowMs.default
 }
 
+/** Returns true if the topic is known and its cleanup policy includes `compact`. */
+export function compacts(
+  config: TopicConfig | undefined,
+): config is TopicConfig & { cleanupPolicy: `compact${string}` } {
+  return config?.cleanupPolicy === 'compact' || config?.cleanupPolicy === 'compact,delete'
+}
+
 /** Returns the retention limits that are in effect. There are none if the topic is unknown or its policy is `compact`. */
 export function retentionOf(
   config: TopicConfig | undefined,

@@ -7,9 +7,11 @@ import { gapText } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
 import { batchesOf, readableOf } from '../storage/log/compound-entry.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
+import { readBatches } from './leader/kept-reads.ts'
 import type { LeaderAddress, LeaderContext, LeaderService } from './leader/leader-service.ts'
 import { readFailure } from './leader/log-reads.ts'
 import { type FetchCommand, refusedFetch } from './partition-message.ts'
+import { kept } from './parts/kept.ts'
 
 export class FetchService implements LeaderService {
   readonly #leadership: LeaderContext
@@ -98,21 +100,41 @@ export class FetchService implements LeaderService {
   }
 
   #serve(command: FetchCommand): void {
-    const { host, runLater } = this.#leadership
+    const { host, machine, runLater } = this.#leadership
     const { offset, maxBytes } = command.request
     const bytes = Math.max(1, Math.min(maxBytes, limits.fetchReplyBytesMax))
+    if (offset < machine.part(kept).end) {
+      readBatches(this.#leadership, offset, bytes, (error, batches) =>
+        this.#answer(
+          command,
+          error,
+          batches.map(({ payload }) => payload),
+        ),
+      )
+      return
+    }
+    const answer = (error: Error | undefined, entries: readonly LogEntry[]): void => {
+      // Compaction may have covered the records and deleted their segment during the read.
+      if (error !== undefined && offset < machine.part(kept).end) this.#serve(command)
+      else
+        this.#answer(
+          command,
+          error,
+          entries.flatMap((entry) => readableFrom(entry, offset)),
+        )
+    }
     let inline = true
     host.log.read({ offset }, { index: host.applied, bytes }, (error, _previous, entries) => {
-      if (inline) this.#answer(command, error, entries)
-      else runLater(() => this.#answer(command, error, entries))
+      if (inline) answer(error, entries)
+      else runLater(() => answer(error, entries))
     })
     inline = false
   }
 
-  #answer(command: FetchCommand, error: Error | undefined, entries: readonly LogEntry[]): void {
+  #answer(command: FetchCommand, error: Error | undefined, batches: readonly Chunks[]): void {
     const { machine, host, probe } = this.#leadership
     if (this.#closed) command.respond(refusedFetch(this.#next))
-    else if (error === undefined) command.respond(this.#recordsReply(entries, command.request))
+    else if (error === undefined) command.respond(this.#recordsReply(batches, command.request))
     else if (command.request.offset < machine.readableFrom) {
       // Retention deleted the records while they were being read.
       probe.reached('partition.retired-while-read')
@@ -120,12 +142,12 @@ export class FetchService implements LeaderService {
     } else command.respond(this.#emptyReply(readFailure(error, host), error.message))
   }
 
-  #recordsReply(entries: readonly LogEntry[], { offset, maxBytes }: FetchRequest): FetchReply {
+  #recordsReply(read: readonly Chunks[], { maxBytes }: FetchRequest): FetchReply {
     const isShort = this.#leadership.probe.provoke('partition.fetch-short')
     const bytesMax = isShort ? 1 : Math.min(maxBytes, limits.fetchReplyBytesMax)
     const pieces: Uint8Array[] = []
     let byteLength = 0
-    for (const batches of entries.flatMap((entry) => readableFrom(entry, offset))) {
+    for (const batches of read) {
       if (byteLength > 0 && byteLength + batches.byteLength > bytesMax) break
       for (const piece of batches.pieces) pieces.push(piece)
       byteLength += batches.byteLength

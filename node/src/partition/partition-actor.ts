@@ -18,12 +18,14 @@ import type { StateReader } from '../replication/state-intake.ts'
 import { EntryType, type LogEntry, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { FrozenState } from '../storage/storage.ts'
 import type { ReplicaMeter } from './activity/replica-meter.ts'
+import { retirableRoll } from './compaction/pass-plan.ts'
 import { heldBytesOf } from './held/held-bytes.ts'
 import type { LeaderAddress } from './leader/leader-service.ts'
 import { type ApplyResult, PartitionMachine } from './machine/machine.ts'
 import { PartitionLeader } from './partition-leader.ts'
 import { type PartitionMessage, refuse, type ServedCommand } from './partition-message.ts'
 import { awaitsResize, type PartitionActorOptions, unlessOutdated } from './partition-options.ts'
+import { kept } from './parts/kept.ts'
 import { describeReplica, type ShardReplicaState } from './replica-description.ts'
 import { addFirstGap } from './restore/restore-entries.ts'
 
@@ -60,9 +62,12 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     const machine = this.#shell.machine!
     const topic = unlessOutdated(this.#options.topic(), machine)
     const { retentionMs, retentionBytes } = retentionOf(topic?.config)
+    // Held batches are never deleted, and compaction applies the size limit to its copies by itself.
+    const copiedBytes = heldBytesOf(machine) + machine.part(kept).keptBytes
     return {
       retentionMs,
-      retentionBytes: retentionBytes < 0 ? retentionBytes : retentionBytes + heldBytesOf(machine),
+      retentionBytes: retentionBytes < 0 ? retentionBytes : retentionBytes + copiedBytes,
+      compactedIndex: retirableRoll(machine).index,
       deletedBelow: shared.pins.deletedBelow(shard, machine),
     }
   }
@@ -290,6 +295,9 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
       shared: this.#options.shared,
       config: () => unlessOutdated(this.#options.topic(), machine)?.config,
       event: this.#shell.event,
+      whenCaughtUp: this.#options.whenCaughtUp,
+      trustedWallMs: this.#options.trustedWallMs,
+      retire: () => this.#lead(required(this.#shell.maintenance, 'a leader has recovered its log')),
       proposeSoon: () => self.reply({ type: 'propose' }),
       runLater: (run) => {
         if (!self.reply({ type: 'continue', run })) run()
@@ -400,14 +408,15 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   #lead(maintenance: ReplicaMaintenance): void {
     const leader = this.leading ? this.#leader : undefined
     const wallMs = leader?.knowsAges() === false ? undefined : this.#options.trustedWallMs()
-    const kept = this.#keptByGroups(wallMs)
+    const pinned = this.#keptByGroups(wallMs)
     if (leader === undefined) return
     leader.follow(this.#options.topic())
     const monotonicMs = this.#context.clock.monotonicMs()
     maintenance.lead({
       monotonicMs,
       wallMs,
-      kept,
+      kept: pinned,
+      compactionHeldBy: leader.compaction.heldBy(),
       rule: { confirm: this.#options.whenCaughtUp, leadAgain: () => this.#lead(maintenance) },
       sinceLeaderMs: monotonicMs - this.#leaderSinceMs,
       proposeLogStart: (logStart) => leader.proposeLogStart(logStart),

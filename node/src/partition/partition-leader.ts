@@ -14,6 +14,8 @@ import type { TellEvent } from '../replication/replica-events.ts'
 import { EntryType, type LogEntry } from '../storage/log/log-entry.ts'
 import type { Storage } from '../storage/storage.ts'
 import { CheckService } from './checks/check-service.ts'
+import { CompactionService } from './compaction/compaction-service.ts'
+import { withFloor } from './compaction/pass-plan.ts'
 import { CutService } from './cut/cut-service.ts'
 import { DeliveryService } from './delivery/delivery-service.ts'
 import { FetchService } from './fetch-service.ts'
@@ -21,13 +23,19 @@ import { FloorService } from './floor-service.ts'
 import { HeldService } from './held/held-service.ts'
 import { intakeRefusal } from './intake/intake-refusal.ts'
 import { CoordinatorService } from './kafka/coordinator-service.ts'
-import type { LeaderAddress, LeaderContext, LeaderService } from './leader/leader-service.ts'
+import type {
+  LeaderAddress,
+  LeaderContext,
+  LeaderService,
+  Obstacle,
+} from './leader/leader-service.ts'
 import { LogBrowser } from './leader/log-browser.ts'
 import { BatchAdmission } from './machine/admission.ts'
 import type { ApplyResult, PartitionMachine } from './machine/machine.ts'
 import type { ServedCommand } from './partition-message.ts'
-import type { KnownTopic } from './partition-options.ts'
+import type { KnownTopic, PartitionActorOptions } from './partition-options.ts'
 import { encodeAlteration } from './parts/alteration.ts'
+import { kept } from './parts/kept.ts'
 import { PositionService } from './position-service.ts'
 import type { SharedServices } from './shared-services.ts'
 import { WriteService } from './write-service.ts'
@@ -38,7 +46,8 @@ import { WriteService } from './write-service.ts'
  */
 const tellsOfJumps = 2
 
-export interface LeaderDependencies {
+export interface LeaderDependencies
+  extends Pick<PartitionActorOptions, 'whenCaughtUp' | 'trustedWallMs'> {
   readonly host: RaftHost
   readonly machine: PartitionMachine
   readonly storage: Storage
@@ -53,6 +62,8 @@ export interface LeaderDependencies {
   runLater(run: () => void): void
   /** Schedules a `wake` message, replacing the one that was scheduled before. */
   wakeAt(monotonicMs: number): void
+  /** Applies retention now, instead of at the next interval. */
+  retire(): void
 }
 
 export class PartitionLeader implements LeaderContext {
@@ -69,6 +80,7 @@ export class PartitionLeader implements LeaderContext {
   readonly commitTimes = new RecentTimes()
   readonly delivery: DeliveryService
   readonly held: HeldService
+  readonly compaction: CompactionService
   readonly #dependencies: LeaderDependencies
   readonly #writes: WriteService
   readonly #fetches: FetchService
@@ -115,6 +127,14 @@ export class PartitionLeader implements LeaderContext {
     const checks = new CheckService(this.held, shared.checks, event)
     const cut = new CutService(this, shared.pause.leaders, (done) => this.#positions.confirm(done))
     this.#coordinator = new CoordinatorService(this, this.held, shared, event)
+    this.compaction = new CompactionService(this, {
+      node: shared.compaction,
+      pins: shared.pins,
+      event,
+      whenCaughtUp: dependencies.whenCaughtUp,
+      trustedNowMs: () => (this.#hasJumped ? undefined : dependencies.trustedWallMs()),
+      retire: dependencies.retire,
+    })
     this.#services = [
       this.#writes,
       this.#fetches,
@@ -124,6 +144,7 @@ export class PartitionLeader implements LeaderContext {
       this.held,
       checks,
       this.#coordinator,
+      this.compaction,
       cut,
     ]
   }
@@ -154,6 +175,10 @@ export class PartitionLeader implements LeaderContext {
 
   wouldRefuse(): string | undefined {
     return intakeRefusal(this, this.#dependencies.shared, [])
+  }
+
+  compactionObstacle(): Obstacle | undefined {
+    return this.compaction.obstacle
   }
 
   serve(command: ServedCommand): void {
@@ -227,6 +252,7 @@ export class PartitionLeader implements LeaderContext {
     const entry = run.add(EntryType.logStart, encodeLogStart(logStart))
     admission.appended(entry)
     this.#jumpIndex = entry.index
+    this.compaction.abandon()
     return run
   }
 
@@ -239,13 +265,21 @@ export class PartitionLeader implements LeaderContext {
     return this.machine.applied.index >= this.#jumpIndex
   }
 
+  /** True from a jump of the wall clock until the entry that records it is applied. */
+  get #hasJumped(): boolean {
+    return this.host.calendarJumpMs() > 0 || this.machine.applied.index < this.#jumpIndex
+  }
+
   /** Proposes a later log start for retention, as far as held batches and groups allow. */
   proposeLogStart(wanted: LogStart): void {
     const admission = this.#admission
-    const logStart = admission && this.held.carrier.allowed(wanted, admission)
-    if (admission === undefined || logStart === undefined) return
+    const allowed = admission && this.held.carrier.allowed(wanted, admission)
+    if (admission === undefined || allowed === undefined) return
+    const part = admission.part(kept)
+    const logStart = withFloor(allowed, this.machine, part)
+    const isCompacted = part.end > 0 && logStart.floor === undefined
     const run = this.#draft(admission)
-    if (this.delivery.releaseBelow(logStart.offset, run, admission)) {
+    if (this.delivery.releaseBelow(logStart.offset, isCompacted, run, admission)) {
       admission.appended(run.add(EntryType.logStart, encodeLogStart(logStart)))
     }
     this.host.propose(run)
@@ -300,6 +334,7 @@ export class PartitionLeader implements LeaderContext {
     this.delivery.goOn()
     this.held.woken()
     this.#coordinator.woken()
+    this.compaction.woken()
   }
 
   /** Called periodically once the leader is ready. */
@@ -307,6 +342,7 @@ export class PartitionLeader implements LeaderContext {
     this.delivery.tick()
     this.held.tick()
     this.#coordinator.tick()
+    this.compaction.tick()
   }
 
   /** Called when leadership has ended. */

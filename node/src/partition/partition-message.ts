@@ -18,7 +18,7 @@ import type { OpenKafkaTransaction } from './held/kafka-rules.ts'
 import type { ScheduleAuthor } from './held/schedule-changes.ts'
 import type { LeaderAddress } from './leader/leader-service.ts'
 import type { LogBrowser } from './leader/log-browser.ts'
-import type { OffsetPosition, OffsetsAnswer } from './leader/log-reads.ts'
+import type { OffsetPosition, OffsetsAnswer } from './leader/positions.ts'
 import type { ShardReplicaState } from './replica-description.ts'
 
 export interface WriteCommand {

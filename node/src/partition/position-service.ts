@@ -2,7 +2,7 @@
 // linearizable: each waits until Raft has confirmed the read and its index is applied.
 import { limits } from '../limits/limits.ts'
 import type { LeaderContext, LeaderService } from './leader/leader-service.ts'
-import { findPosition } from './leader/log-reads.ts'
+import { findPosition } from './leader/positions.ts'
 import type { OffsetsCommand } from './partition-message.ts'
 
 interface PendingPosition {

@@ -5,6 +5,7 @@ import type { ShardNodes } from '../replication/shard-nodes.ts'
 import { chainText } from '../storage/log/chain.ts'
 import type { ShardId } from '../storage/log/log-entry.ts'
 import type { PartitionMachine } from './machine/machine.ts'
+import { kept } from './parts/kept.ts'
 
 /** The state as the API shows it, with the shard it belongs to. */
 export type ShardReplicaState = ReplicaState & ShardId
@@ -22,6 +23,7 @@ export interface DescribedReplica {
 
 export function describeReplica(replica: DescribedReplica): ShardReplicaState {
   const { shard, node, host, machine, halted, heldBy, nodes } = replica
+  const startOffset = startOffsetOf(machine, host)
   const point = host?.log.pointAt(host.commit)
   return {
     ...shard,
@@ -34,15 +36,25 @@ export function describeReplica(replica: DescribedReplica): ShardReplicaState {
     commitIndex: host?.commit ?? 0,
     appliedIndex: machine?.applied.index ?? 0,
     chainAtCommit: point === undefined ? '' : chainText(point.chain),
-    // A checkpoint may be older than what retention has removed since.
-    startOffset: Math.max(machine?.readableFrom ?? 0, host?.log.start.endOffset ?? 0),
+    startOffset,
     endOffset: machine?.nextOffset ?? 0,
     ...machine?.gaps.asField(),
+    ...(machine?.part(kept).end ? { records: machine.recordsFrom(startOffset) } : {}),
     sizeBytes: host?.log.sizeBytes ?? 0,
     ...(halted === undefined ? {} : { halted }),
     ...(heldBy === undefined ? {} : { retentionHeldBy: heldBy }),
     ...(host === undefined ? {} : standingOf(host, nodes)),
   }
+}
+
+/** Returns the first offset that a replica can serve. */
+export function startOffsetOf(
+  machine: PartitionMachine | undefined,
+  host: RaftHost | undefined,
+): number {
+  if (machine?.part(kept).end) return machine.readableFrom
+  // A checkpoint may be older than what retention has removed since.
+  return Math.max(machine?.readableFrom ?? 0, host?.log.start.endOffset ?? 0)
 }
 
 /** Returns the fields that show how a replica differs from a voter with a complete log. */

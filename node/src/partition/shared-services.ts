@@ -5,6 +5,7 @@ import { limits } from '../limits/limits.ts'
 import { InvariantChecker } from '../observe/invariants.ts'
 import { NodeHistory } from './activity/node-history.ts'
 import { NodeChecks } from './checks/node-checks.ts'
+import { NodeCompaction } from './compaction/node-compaction.ts'
 import { NodePause } from './cut/node-pause.ts'
 import { DeadLetterIndexes } from './dead-letters/dead-letter-index.ts'
 import type { MoveDependencies } from './dead-letters/mover.ts'
@@ -29,6 +30,7 @@ export interface SharedServices {
   readonly kafka: LocalCoordinator
   readonly pause: NodePause
   readonly pins: RetentionPins
+  readonly compaction: NodeCompaction
   readonly degrading: Degrading
   readonly fullDisks: FullDisks
   readonly deadLetterIndexes: DeadLetterIndexes
@@ -68,6 +70,7 @@ export function createSharedServices(
     kafka: { coordinator: undefined },
     pause: new NodePause(host),
     pins: new RetentionPins(metadata, mayHaveMembers),
+    compaction: new NodeCompaction(),
     degrading: new Degrading(metadata),
     fullDisks: new FullDisks(),
     deadLetterIndexes: new DeadLetterIndexes(metadata),

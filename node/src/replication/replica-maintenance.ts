@@ -25,7 +25,7 @@ export interface MaintenanceOptions {
   readonly probe: NodeProbe
   readonly host: RaftHost
   readonly machine: MaintainedMachine
-  rule(): Pick<RetentionInput, 'retentionMs' | 'retentionBytes' | 'deletedBelow'>
+  rule(): Pick<RetentionInput, 'retentionMs' | 'retentionBytes' | 'deletedBelow' | 'compactedIndex'>
   readonly nodes: ShardNodes
   /** A leader considers a peer down if it has not answered for this long. */
   readonly silenceMs: number
@@ -58,6 +58,8 @@ export interface LeaderWork {
   readonly wallMs: number | undefined
   readonly sinceLeaderMs: number
   readonly kept?: RetentionInput['kept']
+  /** Says why compaction makes no segments available for deletion, if it has stopped. */
+  readonly compactionHeldBy?: string | undefined
   /**
    * Confirms that the retention settings are up to date before anything is deleted. Absent if the settings cannot
    * change.
@@ -216,7 +218,7 @@ export class ReplicaMaintenance {
       else this.#confirm(work.rule)
       return
     }
-    this.#hold(decision)
+    this.#hold(decision, work.compactionHeldBy)
     const isHeld = decision.kind === 'held' && decision.replicas.length > 0
     this.#heldSinceMs = isHeld ? (this.#heldSinceMs ?? work.monotonicMs) : undefined
     if (decision.kind === 'advance') work.proposeLogStart(decision.logStart)
@@ -311,8 +313,8 @@ export class ReplicaMaintenance {
     })
   }
 
-  #hold(decision: RetentionDecision): void {
-    this.#holdFor(decision.kind === 'held' ? this.#heldText(decision) : undefined)
+  #hold(decision: RetentionDecision, otherwise?: string): void {
+    this.#holdFor(decision.kind === 'held' ? this.#heldText(decision) : otherwise)
   }
 
   #holdFor(held: string | undefined): void {

@@ -82,6 +82,9 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   get heldBy(): string | undefined {
     return this.#maintenance?.heldBy
   }
+  get maintenance(): ReplicaMaintenance | undefined {
+    return this.#maintenance
+  }
 
   /** Returns the shard's health, or undefined unless this replica leads. */
   health(): ShardHealth | undefined {

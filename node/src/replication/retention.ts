@@ -15,7 +15,18 @@ export interface KeptRecords {
   readonly by: string
 }
 
-export interface RetentionInput {
+/** The times against which ages are measured. */
+export interface RetentionTime {
+  /** The cluster time, or undefined if it cannot be trusted. Nothing is then deleted by age. */
+  readonly nowMs: number | undefined
+  /**
+   * The append time that a new entry would get. If a record's append time is later than `nowMs`, its age is measured
+   * against this time instead.
+   */
+  readonly logTimeMs: number
+}
+
+export interface RetentionInput extends RetentionTime {
   /** The leader's state machine. */
   readonly machine: {
     readonly logStart: RollPoint
@@ -38,13 +49,8 @@ export interface RetentionInput {
    * The offset below which a client has deleted the records. Their segments can be removed whatever their age or size.
    */
   readonly deletedBelow?: number
-  /** The cluster time, or undefined if it cannot be trusted. Nothing is then deleted by age. */
-  readonly nowMs: number | undefined
-  /**
-   * The append time that a new entry would get. If a record's append time is later than `nowMs`, its age is measured
-   * against this time instead.
-   */
-  readonly logTimeMs: number
+  /** The segments up to this index can be removed, because compaction has copied their surviving records. */
+  readonly compactedIndex?: number
 }
 
 type Limits = Omit<RetentionInput, 'checkpoints' | 'replicas'>
@@ -100,11 +106,12 @@ export function dueRolls(input: Limits): readonly RollPoint[] {
 }
 
 /**
- * Returns true if retention may delete the segment that ends at `roll`: either all its records are deleted or
- * older than `retentionMs`, or the log after it has at least `retentionBytes`.
+ * Returns true if retention may delete the segment that ends at `roll`: either all its records are compacted,
+ * deleted or older than `retentionMs`, or the log after it has at least `retentionBytes`.
  */
 function isDue(input: Limits, roll: RollPoint): boolean {
-  const { machine, retentionBytes } = input
+  const { machine, retentionBytes, compactedIndex = 0 } = input
+  if (roll.index <= compactedIndex) return true
   if (retentionBytes >= 0 && machine.logBytes - roll.logBytes >= retentionBytes) return true
   return isOld(input, roll.recordsTimeMs) || isDeletedUpTo(input, roll.offset)
 }
@@ -132,8 +139,16 @@ function rollIfOld(input: RetentionInput): RetentionDecision {
 }
 
 function isOld(input: Limits, recordsTimeMs: number): boolean {
-  const { retentionMs, nowMs, logTimeMs } = input
-  if (nowMs === undefined || retentionMs < 0) return false
-  const isAhead = recordsTimeMs > nowMs
-  return (isAhead ? logTimeMs : nowMs) - recordsTimeMs > retentionMs
+  return isOlder(input, recordsTimeMs, input.retentionMs)
+}
+
+/** Returns true if this append time is known to be more than `ageMs` ago. Nothing is older than an age of -1. */
+export function isOlder(
+  { nowMs, logTimeMs }: RetentionTime,
+  timeMs: number,
+  ageMs: number,
+): boolean {
+  if (nowMs === undefined || ageMs < 0) return false
+  const isAhead = timeMs > nowMs
+  return (isAhead ? logTimeMs : nowMs) - timeMs > ageMs
 }

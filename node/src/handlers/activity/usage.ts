@@ -10,6 +10,7 @@ import type { TopicMetadata } from '../../metadata/machine.ts'
 import { intervalsOf, stepMs } from '../../observe/time-series.ts'
 import type { ReplicaMeter } from '../../partition/activity/replica-meter.ts'
 import { delays } from '../../partition/parts/delays.ts'
+import { startOffsetOf } from '../../partition/replica-description.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { firstWithin } from '../common/page.ts'
 import { seesTopic } from '../common/visibility.ts'
@@ -60,12 +61,10 @@ function replicaUsage({ shard, replica }: ReplicaMeter): ReplicaUsage | [] {
   if (host === undefined || machine === undefined) return []
   // A replica that has restarted applies the end of its log only once it has a leader, and would report too little.
   if (host.leaderNode === undefined && host.applied < host.log.lastIndex) return []
-  // A checkpoint may be older than what retention has removed since.
-  const startOffset = Math.max(machine.readableFrom, host.log.start.endOffset)
   return {
     partition: shard.partition,
     applied: machine.applied.index,
-    records: machine.gaps.recordsBetween(startOffset, machine.nextOffset),
+    records: machine.recordsFrom(startOffsetOf(machine, host)),
     sizeBytes: host.log.sizeBytes,
     delayed: machine.part(delays).size,
   }

@@ -53,9 +53,12 @@ import { resolveTopic, unknownTopic } from '../common/topic-lookup.ts'
 import { seesGroup } from '../common/visibility.ts'
 import { makeRoomForGroup } from '../kafka/group-admin.ts'
 import { askAttendance, attendanceHere, attendanceMethod, RollCall } from './attendance.ts'
+import { checkStart, compactedMethod } from './compacted-start.ts'
 import { loanMethod } from './rate-loans.ts'
 
-type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
+type Context = Needs<
+  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'groups' | 'held'
+>
 
 /**
  * Identifies the settings that a join has applied: their id, and a metadata index at which they were the current
@@ -178,7 +181,10 @@ class Joining {
     const { pattern } = this.#wish
     if (validTopicName(pattern) || isLetterTopic(pattern))
       yield* resolveTopic(context, this.#request, pattern, { forProduce: true })
-    yield* makeRoomForGroup(context, this.#wish.name)
+    const { name, from } = this.#wish
+    const unjoined = this.#topics().filter(({ id }) => !context.metadata().groupOf(name, id))
+    yield* checkStart(context, name, from, unjoined)
+    yield* makeRoomForGroup(context, name)
     let wish = yield* this.#applySettings()
     for (;;) {
       // The cluster has reached feature level 6 since this join began, and now ignores commands without a
@@ -449,4 +455,5 @@ export const joinModule = handlerModule({ join: handleJoin }, [
   attendanceMethod,
   startedMethod,
   loanMethod,
+  compactedMethod,
 ])

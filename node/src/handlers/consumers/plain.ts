@@ -28,7 +28,9 @@ import { invokePeer } from '../common/peer-calls.ts'
 import { checkExists } from '../common/topic-lookup.ts'
 import { joinGroup } from './join.ts'
 
-type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'groups'>
+type Context = Needs<
+  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'groups' | 'held'
+>
 
 /** How long `next` waits for a record at each node, after a first round without waiting has found no record. */
 const turnMs = 40

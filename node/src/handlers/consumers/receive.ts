@@ -18,7 +18,7 @@ import { checkExists } from '../common/topic-lookup.ts'
 import { giveBack, leadersOf, plainGroup, silenceMs } from './plain.ts'
 import { type Leased, leaseMethod } from './receive-leader.ts'
 
-type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'longPolls'>
+type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'longPolls' | 'held'>
 
 /** The pause before a node is asked again after it was unreachable or could not wait. */
 const retryMs = 200

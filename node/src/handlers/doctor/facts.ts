@@ -100,6 +100,7 @@ export function factsOf(
     slowest: all
       .flatMap(({ slowest }) => slowest ?? [])
       .sort((one, other) => other.commitMs - one.commitMs)[0],
+    obstacle: all.map(({ obstacle }) => obstacle).find(Boolean),
     refusal: all.find(({ refusal }) => refusal !== undefined)?.refusal,
     delayed: sum(all.map(({ delayed }) => delayed)),
     restoredHalves: sum(all.map(({ restoredHalves = 0 }) => restoredHalves)),

@@ -74,6 +74,7 @@ export function diagnosisOf(facts: Facts): Diagnosis {
     ...findings,
     scheduleAhead(facts),
     restoredHalfMessages(facts),
+    compactionStopped(facts),
   )
   return {
     topic: topic.name,
@@ -254,6 +255,17 @@ function restoredHalfMessages({ restoredHalves = 0 }: Facts): Finding | undefine
     advice:
       'a check can commit a restored half message, but only an operator can roll it back; compare each with your database, and then use txn commit or txn rollback',
     look: command('txn ls'),
+  })
+}
+
+function compactionStopped({ topic, obstacle }: Facts): Finding | undefined {
+  if (obstacle === undefined) return undefined
+  const { partition, offset, reason } = obstacle
+  return finding('compaction-stopped', {
+    cause: `compaction of partition ${partition} has stopped at offset ${offset}, because ${reason}`,
+    advice:
+      'the partition grows until that record is gone; send a newer record with its key, or let retention delete it with the cleanup policy compact,delete',
+    look: command('topic describe', topic.name),
   })
 }
 

@@ -40,6 +40,10 @@ const factsSchema = s.inline({
   restoredHalves: s.optionalOrUndefined(s.integer),
   /** The schedules that are ahead of the cluster's clock, if any: their number, and the one that is furthest ahead. */
   ahead: s.optionalOrUndefined(s.inline({ schedules: s.integer, id: s.text, aheadMs: s.number })),
+  /** One of these partitions in which compaction has stopped at a record, if there is one. */
+  obstacle: s.optionalOrUndefined(
+    s.inline({ partition: s.integer, offset: s.integer, reason: s.text }),
+  ),
   /** The reason why one of these partitions refuses sends, if any does. */
   refusal: s.optionalOrUndefined(s.text),
   slowest: s.optionalOrUndefined(s.inline({ partition: s.integer, commitMs: s.number })),
@@ -116,7 +120,7 @@ export const factsMethod: PeerMethod<{ subjects: readonly Subject[] }, NodeFacts
 function ofTopic(
   leaders: readonly LeaderContext[],
   nowMs: number,
-): Pick<FactsHere, 'led' | 'delayed' | 'restoredHalves' | 'refusal' | 'slowest'> {
+): Pick<FactsHere, 'led' | 'delayed' | 'restoredHalves' | 'obstacle' | 'refusal' | 'slowest'> {
   const times = leaders.flatMap(({ host, commitTimes }) => {
     const commitMs = commitTimes.typicalMs(nowMs)
     return commitMs === undefined ? [] : { partition: host.shard.partition, commitMs }
@@ -125,8 +129,13 @@ function ofTopic(
     machine.gaps.all.length > 0 ? [...machine.part(holds).all()] : [],
   )
   const restoredHalves = held.filter(({ restored, committed }) => restored && !committed).length
+  const [obstacle] = leaders.flatMap((leader) => {
+    const found = leader.compactionObstacle()
+    return found === undefined ? [] : { partition: leader.host.shard.partition, ...found }
+  })
   return {
     ...(restoredHalves > 0 && { restoredHalves }),
+    ...(obstacle && { obstacle }),
     led: leaders.map(({ host }) => host.shard.partition),
     delayed: sum(leaders.map(({ machine }) => machine.part(delays).size)),
     refusal: leaders.map((each) => each.wouldRefuse()).find(Boolean),

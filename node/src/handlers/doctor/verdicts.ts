@@ -121,6 +121,11 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
     'Half messages from a restored backup are undecided. A check can commit them, but cannot roll them back.',
     'Compare them with your database, and run `txn commit` or `txn rollback`.',
   ),
+  'compaction-stopped': row(
+    'D23',
+    'Compaction has reached a batch that cannot be decoded, or a record that is too large without compression.',
+    'Replace the record, or let retention delete it.',
+  ),
   'scheduled-only': row(
     'D15',
     'Records are waiting only for their delay or for a retry.',

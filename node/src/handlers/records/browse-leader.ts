@@ -6,12 +6,13 @@ import { readRecord, s, type ValueOf } from '@quorate/protocol/private'
 import type { Payer } from '../../access/time-shares.ts'
 import { ConnectedCaller } from '../../api/caller.ts'
 import type { PeerMethod } from '../../api/peers.ts'
-import { all, resultOf, type Task, waitFor } from '../../api/task.ts'
+import { all, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LogBrowser } from '../../partition/leader/log-browser.ts'
-import type { OffsetsAnswer } from '../../partition/leader/log-reads.ts'
 import { inGap } from '../../partition/leader/log-reads.ts'
+import type { OffsetsAnswer } from '../../partition/leader/positions.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
+import { batchAt } from '../common/batch-at.ts'
 import type { Needs } from '../common/context.ts'
 import { waitSliceMs } from '../common/long-polls.ts'
 import { servedBy } from '../common/peer-calls.ts'
@@ -260,10 +261,6 @@ export const batchMethod: PeerMethod<ValueOf<typeof batchSchema>, Chunks, Contex
   reply: 'bytes',
   serve: servedBy(function* (context, place) {
     const log = yield* logOf(context, place)
-    return yield* resultOf<Chunks>((resume) =>
-      log.read(place.offset, 1, (error, [batch]) =>
-        resume(error === undefined ? { value: batch!.payload } : { error }),
-      ),
-    )
+    return (yield* batchAt(log, place.offset)).payload
   }),
 }

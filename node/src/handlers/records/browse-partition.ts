@@ -9,7 +9,9 @@ import {
   type WalkedBatch,
 } from '@quorate/protocol'
 import { recordToShow } from '../../partition/leader/batch-decoder.ts'
-import type { LogBrowser, StoredBatch } from '../../partition/leader/log-browser.ts'
+import type { BatchesRead } from '../../partition/leader/kept-reads.ts'
+import type { LogBrowser } from '../../partition/leader/log-browser.ts'
+import type { StoredBatch } from '../../storage/log/compound-entry.ts'
 
 /** What all partitions of one request share. */
 export interface BrowseScan {
@@ -109,15 +111,24 @@ export class PartitionWalk {
   #read(done: (error: QuorateError | undefined) => void): void {
     const walk = this.#walk
     const { position } = this
-    const { gaps } = this.#log
-    const first = walk.backwards ? Math.max(this.#end, gaps.back(position, this.#span)) : position
-    const from = gaps.after(first)
-    this.#log.read(from, walk.readBytes, (error, read) => {
+    const { gaps, compactedTo } = this.#log
+    const isCompacted = walk.backwards && position <= compactedTo
+    const loaded: BatchesRead = (error, read) => {
       walk.workBytes += Math.max(bytesOf(read), walk.readBytes)
-      if (error === undefined && walk.backwards) this.#keepBefore(position, read)
-      else this.#batches = read.reverse()
+      if (error !== undefined || !walk.backwards) this.#batches = read.reverse()
+      else if (isCompacted) {
+        this.#batches = read
+        if (read.length === 0) this.position = this.#end
+      }
+      // If compaction has reached these records during the read, they are read again in the other way.
+      else if (from >= this.#log.compactedTo) this.#keepBefore(position, read)
+      this.#skipGaps()
       done(error)
-    })
+    }
+    const first = Math.max(this.#end, compactedTo, gaps.back(position, this.#span))
+    const from = gaps.after(walk.backwards ? first : position)
+    if (isCompacted) this.#log.readBefore(position, loaded)
+    else this.#log.read(from, walk.readBytes, loaded)
   }
 
   #keepBefore(position: number, read: readonly StoredBatch[]): void {
@@ -199,9 +210,13 @@ export class PartitionWalk {
     this.#estimate()
   }
 
+  /** Moves over the offsets that a restore has skipped, or whose records compaction has removed. */
   #skipGaps(): void {
     const { gaps } = this.#log
-    this.position = this.#walk.backwards ? gaps.before(this.position) : gaps.after(this.position)
+    const [position, next] = [this.position, this.#batches.at(-1)]
+    if (this.#walk.backwards)
+      this.position = Math.min(gaps.before(position), next?.nextOffset ?? position)
+    else this.position = Math.max(gaps.after(position), next?.baseOffset ?? position)
   }
 
   #estimate(): void {

@@ -4,7 +4,7 @@
 
 import { errorByCode, type FetchReply, type OffsetsReply, QuorateError } from '@quorate/protocol'
 import type { ApiRequest } from '../../api/request.ts'
-import type { OffsetsAnswer } from '../../partition/leader/log-reads.ts'
+import type { OffsetsAnswer } from '../../partition/leader/positions.ts'
 import { refusedFetch } from '../../partition/partition-message.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { atLeader, type LocalOutcome, leaderHint } from '../common/leaders.ts'

@@ -16,12 +16,11 @@ import {
 import { failedAttempt, groupBy, type Shape, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
-import { resultOf, type Task, waitFor } from '../../api/task.ts'
+import { type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
-import { invariant } from '../../observe/invariants.ts'
 import { unhandledReasons } from '../../partition/cursors/endings.ts'
 import {
   endOfDeadLetter,
@@ -30,10 +29,11 @@ import {
 } from '../../partition/delivery/find-dead-letter.ts'
 import type { StateHere } from '../../partition/inspection/inspection.ts'
 import { recordToShow } from '../../partition/leader/batch-decoder.ts'
-import { type ReadyBatch, readEntries, walkBatch } from '../../partition/leader/log-reads.ts'
+import { LogBrowser } from '../../partition/leader/log-browser.ts'
+import { type ReadyBatch, walkBatch } from '../../partition/leader/log-reads.ts'
 import { idempotencyKeys } from '../../partition/parts/idempotency-keys.ts'
-import { batchesOf } from '../../storage/log/compound-entry.ts'
-import { type LogEntry, shardKey } from '../../storage/log/log-entry.ts'
+import { shardKey } from '../../storage/log/log-entry.ts'
+import { batchAt } from '../common/batch-at.ts'
 import { fewAtOnce } from '../common/concurrency.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { synchronize } from '../common/metadata.ts'
@@ -144,18 +144,14 @@ function* storedHere(context: Context, place: RecordPlace): Task<StoredHere | nu
     const detail = `${offset}; partition ${partition} holds ${range}${offset < readableFrom ? endsText(context, place) : ''}`
     throw new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail)
   }
-  const entry = yield* resultOf<LogEntry>((resume) =>
-    readEntries(leadership, offset, 1, (error, [value]) => resume(value ? { value } : { error })),
-  )
-  const batch = batchesOf(entry).find((each) => each.nextOffset > offset)
-  invariant(batch !== undefined, 'the entry that was read contains the offset')
-  const { producerId } = readBatchHeader(batch.payload)
+  const batch = yield* batchAt(new LogBrowser(leadership), offset)
+  const { producerId, leaderEpoch } = readBatchHeader(batch.payload)
   const { records } = yield* waitFor<ReadyBatch>((resume) => walkBatch(leadership, batch, resume))
   const stored = records && recordToShow(records, offset)
   const origin = stored?.headers.find(({ key }) => key === originHeader)?.value
   const record = {
     ...(stored && { ...shortKey(stored.key), timestampMs: stored.timestampMs }),
-    storedTimestampMs: entry.appendTimeMs,
+    storedTimestampMs: batch.appendTimeMs,
     ...(producerId >= 0 && { producerId }),
     ...(origin && { origin: cutText(decoder.decode(origin), 256) }),
   }
@@ -163,7 +159,12 @@ function* storedHere(context: Context, place: RecordPlace): Task<StoredHere | nu
     const led = context.groups.ledOf(groupId).find((each) => each.partition === partition)
     return led === undefined ? [] : { groupId, ...led.inspect().stateOf(offset, records) }
   })
-  return { term: leadership.host.term, storedTerm: entry.term, record, states: firstWithin(states) }
+  return {
+    term: leadership.host.term,
+    storedTerm: leaderEpoch,
+    record,
+    states: firstWithin(states),
+  }
 }
 
 function groupsOf(context: Context, { topicId, groupIds }: RecordPlace): GroupRecord[] {

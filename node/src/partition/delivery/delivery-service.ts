@@ -12,7 +12,14 @@ import { type InvariantChecker, required } from '../../observe/invariants.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import { quorumHeardMs } from '../../replication/quorum-contact.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
-import { type Cursor, firstAtRisk, firstNeeded, firstOpen, neededBelow } from '../cursors/cursor.ts'
+import {
+  type Cursor,
+  cursorAt,
+  firstAtRisk,
+  firstNeeded,
+  firstOpen,
+  neededBelow,
+} from '../cursors/cursor.ts'
 import { DeadLetterIndex, type DeadLetterIndexes } from '../dead-letters/dead-letter-index.ts'
 import { type MoveDependencies, Mover } from '../dead-letters/mover.ts'
 import type { AttemptLog } from '../inspection/attempt-log.ts'
@@ -331,11 +338,15 @@ export class DeliveryService implements LeaderService, LedPartition {
   #start(record: GroupRecord): void {
     const groupId = record.id
     this.#countChange(groupId, 1)
-    findStart(this.leadership, this.#startOf(record), (found) => {
+    findStart(this.leadership, this.#startOf(record), (found, compactedFrom) => {
       if (this.#closed) return
       if ('value' in found) {
-        this.writer.add({ kind: 'start', groupId, offset: found.value })
-        if (this.mayCount) this.writer.add({ kind: 'count', groupId, offset: found.value })
+        const offset = compactedFrom ?? found.value
+        this.writer.add({ kind: 'start', groupId, offset })
+        if (this.mayCount) this.writer.add({ kind: 'count', groupId, offset })
+        // The join was checked before a pass overtook it, or a pattern has registered the group without a join.
+        if (offset < found.value && record.protocol !== 'kafka')
+          this.#overtake(cursorAt(groupId, offset, 0, this.leadership.machine.gaps), found.value)
         this.#followAfterCommit(groupId, true)
       } else {
         this.#countChange(groupId, -1)
@@ -394,14 +405,27 @@ export class DeliveryService implements LeaderService, LedPartition {
   /**
    * Prepares for retention to delete the log below `offset`, by writing which groups lose records. Returns
    * false if a group still pins that part of the log, for example after a reset that is not applied yet.
+   * `isCompacted` means that the surviving records stay readable, though not for native groups.
    */
-  releaseBelow(offset: number, run: EntryRun, admission: BatchAdmission): boolean {
+  releaseBelow(
+    offset: number,
+    isCompacted: boolean,
+    run: EntryRun,
+    admission: BatchAdmission,
+  ): boolean {
     this.writer.flush(run, admission)
     const { shard } = this.leadership.host
     const behind = admission
       .part(cursors)
       .all()
-      .filter((cursor) => firstAtRisk(cursor) < offset)
+      .filter(
+        (cursor) => firstAtRisk(cursor) < offset && !(isCompacted && this.#pins.isKafka(cursor)),
+      )
+    if (
+      isCompacted &&
+      behind.some((cursor) => this.#pins.blocksCompaction(cursor, run.appendTimeMs))
+    )
+      return false
     const holding = behind.filter((cursor) => firstNeeded(cursor) < offset)
     if (holding.some((cursor) => this.#pins.keeps(shard, cursor, run.appendTimeMs))) return false
     for (const cursor of behind) this.#overtake(cursor, offset)

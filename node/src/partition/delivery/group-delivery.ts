@@ -35,7 +35,8 @@ import type { Failure } from '../cursors/failures.ts'
 import { Inspection } from '../inspection/inspection.ts'
 import type { CursorWriter } from '../leader/cursor-writer.ts'
 import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
-import { findPosition, inGap, readRecord } from '../leader/log-reads.ts'
+import { inGap, readRecord } from '../leader/log-reads.ts'
+import { findPosition } from '../leader/positions.ts'
 import { Flow } from '../leases/flow.ts'
 import type { GroupContext, NodeCounts } from '../leases/group-context.ts'
 import { HandOut } from '../leases/hand-out.ts'
@@ -43,6 +44,7 @@ import { AbandonedRecords, type Run, sessionEnded } from '../leases/leases.ts'
 import type { Member, Takers } from '../leases/member.ts'
 import type { PartitionBatches } from '../leases/partition-batches.ts'
 import { cursors } from '../parts/cursors.ts'
+import { kept } from '../parts/kept.ts'
 import type { RateGate } from '../rate/rate-gate.ts'
 import type { Order, SelectedGroup, Suspension } from '../selections/order.ts'
 import { Selections } from '../selections/selections.ts'
@@ -451,8 +453,8 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   #withOwner(state: GroupPartition): GroupPartition {
     if (this.mirror?.exists === false) {
       const { offset: _offset, ...others } = state
-      const { gaps, readableFrom, nextOffset } = this.#led.leadership.machine
-      const recordsWithoutCommit = gaps.recordsBetween(readableFrom, nextOffset)
+      const { machine } = this.#led.leadership
+      const recordsWithoutCommit = machine.recordsFrom(machine.readableFrom)
       return { ...others, recordsWithoutCommit, unhandled: noEndings.counts }
     }
     if (this.group.orderBy !== 'partition') return state
@@ -498,16 +500,23 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
 
 /**
  * Resolves a start position to an offset. The result is never below the log start, even if that start is not
- * committed yet.
+ * committed yet. `compactedFrom` is the position itself if compaction has kept records between it and the result.
  */
 export function findStart(
   leadership: LeaderContext,
   at: GroupStart,
-  done: (outcome: CallResult<number>) => void,
+  done: (outcome: CallResult<number>, compactedFrom?: number) => void,
 ): void {
   findPosition(leadership, at, (answer) => {
-    if ('error' in answer) done({ error: new QuorateError(answer.error) })
-    else done({ value: Math.max(answer.offset, admissionOf(leadership).startOffset) })
+    if ('error' in answer) {
+      done({ error: new QuorateError(answer.error) })
+      return
+    }
+    const admission = admissionOf(leadership)
+    const { offset } = answer
+    const value = Math.max(offset, admission.startOffset)
+    const isMissed = admission.part(kept).recordsBetween(offset, value) > 0
+    done({ value }, isMissed ? offset : undefined)
   })
 }
 
@@ -518,15 +527,26 @@ function planReset(
   target: ResetTarget,
   done: (outcome: CallResult<PartitionReset>) => void,
 ): void {
+  const readsCompacted = group.group.protocol === 'kafka'
   if (typeof target === 'string' || !('offset' in target)) {
-    findStart(leadership, target, (found) => {
-      done('error' in found ? found : { value: resetTo(group, found.value) })
+    findStart(leadership, target, (found, compactedFrom) => {
+      if ('error' in found) done(found)
+      else if (readsCompacted) done({ value: resetTo(group, compactedFrom ?? found.value) })
+      else if (compactedFrom === undefined) done({ value: resetTo(group, found.value) })
+      else {
+        const detail = `cannot reset partition ${group.partition} to compacted records; choose an offset from ${found.value} to ${group.endOffset}`
+        done({ error: new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail) })
+      }
     })
     return
   }
   const { offset } = target
   const { gaps, readableFrom } = leadership.machine
-  const startOffset = Math.max(admissionOf(leadership).startOffset, readableFrom)
+  const admission = admissionOf(leadership)
+  const startOffset = Math.max(
+    readsCompacted ? admission.readableFrom : admission.startOffset,
+    readableFrom,
+  )
   const gap = gaps.around(offset)
   if (gap !== undefined) done({ error: inGap(group.partition, offset, gap) })
   else if (gaps.after(offset) >= startOffset && offset <= group.endOffset)

@@ -73,9 +73,9 @@ export class MirroredCursor {
   #moveTo(committed: number, hasMembers: boolean): void {
     const { machine, host, clock } = this.#leadership
     const groupId = this.#groupId
-    const { startOffset } = admissionOf(this.#leadership)
+    const { readableFrom } = admissionOf(this.#leadership)
     const offset = machine.gaps.after(
-      Math.max(startOffset, machine.readableFrom, Math.min(committed, machine.nextOffset)),
+      Math.max(readableFrom, Math.min(committed, machine.nextOffset)),
     )
     const cursor = machine.part(cursors).get(groupId)
     if (cursor === undefined || firstOpen(cursor) !== offset)

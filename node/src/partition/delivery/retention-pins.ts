@@ -5,10 +5,11 @@
 import { commandWords, shellLine } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
+import { compacts } from '../../metadata/topic-config.ts'
 import type { RollPoint } from '../../replication/log-progress.ts'
 import type { KeptRecords } from '../../replication/retention.ts'
 import { type ShardId, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
-import { type Cursor, firstNeeded } from '../cursors/cursor.ts'
+import { type Cursor, firstAtRisk, firstNeeded } from '../cursors/cursor.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import { cursors } from '../parts/cursors.ts'
 
@@ -24,8 +25,36 @@ export class RetentionPins {
   }
 
   /** Returns whether the group blocks retention. Without a trusted clock (`nowMs`), no group counts as idle. */
-  keeps({ topicId }: ShardId, { groupId, seenMs }: Cursor, nowMs: number | undefined): boolean {
+  keeps({ topicId }: ShardId, cursor: Cursor, nowMs: number | undefined): boolean {
     if (this.#expires(topicId)) return false
+    const isCompacted = compacts(this.#metadata().topicById(topicId)?.config)
+    return isCompacted ? this.blocksCompaction(cursor, nowMs) : this.#isActive(cursor, nowMs)
+  }
+
+  /**
+   * Returns whether the group blocks compaction. A native group does so even with `unsettled: 'expire'`, because it
+   * cannot read the copies that compaction makes.
+   */
+  blocksCompaction(cursor: Cursor, nowMs: number | undefined): boolean {
+    return !this.isKafka(cursor) && this.#isActive(cursor, nowMs)
+  }
+
+  /** Returns the lowest offset that compaction must leave alone and the group that needs it, if there is one. */
+  compactionPin(machine: PartitionMachine, nowMs: number | undefined): KeptRecords | undefined {
+    let first: KeptRecords | undefined
+    for (const cursor of machine.part(cursors).all()) {
+      const offset = firstAtRisk(cursor)
+      if (offset < (first?.offset ?? Infinity) && this.blocksCompaction(cursor, nowMs))
+        first = { offset, by: this.#nameOf(cursor.groupId) }
+    }
+    return first
+  }
+
+  isKafka({ groupId }: Cursor): boolean {
+    return this.#metadata().groupById(groupId)?.protocol === 'kafka'
+  }
+
+  #isActive({ groupId, seenMs }: Cursor, nowMs: number | undefined): boolean {
     const isIdle = nowMs !== undefined && nowMs - seenMs > limits.groupIdleMs + limits.groupSeenMs
     return !isIdle || this.#mayHaveMembers(groupId)
   }
@@ -37,12 +66,11 @@ export class RetentionPins {
    */
   deletedBelow({ topicId }: ShardId, machine: PartitionMachine): number {
     const { readableFrom, logStart } = machine
-    const metadata = this.#metadata()
-    if (!this.#expires(topicId) || readableFrom === logStart.offset) return readableFrom
+    if (!this.#expires(topicId) || readableFrom <= logStart.offset) return readableFrom
     const native = machine
       .part(cursors)
       .all()
-      .filter(({ groupId }) => metadata.groupById(groupId)?.protocol !== 'kafka')
+      .filter((cursor) => !this.isKafka(cursor))
     return Math.min(readableFrom, ...native.map(firstNeeded))
   }
 

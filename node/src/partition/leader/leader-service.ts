@@ -22,6 +22,12 @@ export interface LeaderAddress {
   readonly term: number
 }
 
+/** Says that compaction cannot pass an offset until the record there is replaced or deleted. */
+export interface Obstacle {
+  readonly offset: number
+  readonly reason: 'its batch cannot be decoded' | 'its record is too large without compression'
+}
+
 export interface LeaderService {
   /** Called once, when the first entry of the leader's term has committed, just before `applied` is called for it. */
   begun?(): void
@@ -58,6 +64,8 @@ export interface LeaderContext {
   intakeRefusal(others?: readonly number[]): string | undefined
   /** Works like `intakeRefusal`, but counts nothing. */
   wouldRefuse(): string | undefined
+  /** Returns the record that compaction cannot pass, if there is one. */
+  compactionObstacle(): Obstacle | undefined
   /** Returns the wall-clock time that the nodes agree on. */
   clusterTimeMs(): number
   /** Returns the time by which records are due. It is earlier than cluster time while that is in doubt. */

@@ -1,17 +1,12 @@
 // Gives a request that reads many partitions direct access to the committed records of one leader. The request can
 // then compare the partitions by what is in memory, and read only those that have the records that it wants.
 
-import type { QuorateError } from '@quorate/protocol'
 import type { OffsetGaps } from '@quorate/protocol/private'
-import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
-import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import type { ReadLimit, TimeRange } from '../../storage/log/log-view.ts'
+import { kept } from '../parts/kept.ts'
+import { type BatchesRead, readBatches, readBefore } from './kept-reads.ts'
 import type { LeaderContext } from './leader-service.ts'
-import { findPosition, type OffsetsAnswer, readEntries } from './log-reads.ts'
-
-export interface StoredBatch extends ReadableBatch {
-  readonly appendTimeMs: number
-}
+import { findPosition, type OffsetsAnswer } from './positions.ts'
 
 export class LogBrowser {
   readonly #leadership: LeaderContext
@@ -30,6 +25,11 @@ export class LogBrowser {
     return this.#leadership.machine.nextOffset
   }
 
+  /** Below this offset, compaction may have removed records. */
+  get compactedTo(): number {
+    return this.#leadership.machine.part(kept).end
+  }
+
   get gaps(): OffsetGaps {
     return this.#leadership.machine.gaps
   }
@@ -40,7 +40,17 @@ export class LogBrowser {
 
   /** Returns the times between which a record was stored, without reading it. */
   storedBetween(offset: number): TimeRange {
-    return this.#leadership.host.log.storedBetween(offset)
+    const { host, machine } = this.#leadership
+    const part = machine.part(kept)
+    if (offset >= part.end) return host.log.storedBetween(offset)
+    // The offset may have no record. The result must then include the nearest records on both sides.
+    const at = part.positionOf(offset)
+    const [before, range] = [part.ranges[at - 1], part.ranges[at]]
+    const isInside = range !== undefined && range.firstOffset <= offset
+    return {
+      earliestMs: isInside ? range.firstStoredMs : (before?.lastStoredMs ?? 0),
+      latestMs: range?.lastStoredMs ?? machine.lastAppendTimeMs,
+    }
   }
 
   /** Finds the first record that was stored at or after this time. `done` is called later. */
@@ -48,24 +58,16 @@ export class LogBrowser {
     findPosition(this.#leadership, { timeMs }, done)
   }
 
-  /** Reads about `bytes` of batches, starting with the one that has the offset. `done` is called later. */
-  read(
-    offset: number,
-    bytes: number,
-    done: (error: QuorateError | undefined, batches: StoredBatch[]) => void,
-    allocate?: ReadLimit['allocate'],
-  ): void {
-    const split = (error: QuorateError | undefined, entries: readonly LogEntry[]): void => {
-      const batches: StoredBatch[] = []
-      for (const entry of entries) {
-        // A records entry is one batch and knows its offsets, so its header need not be parsed.
-        const inEntry = entry.type === EntryType.records ? [entry] : batchesOf(entry)
-        const { appendTimeMs } = entry
-        for (const { baseOffset, nextOffset, payload } of inEntry)
-          if (nextOffset > offset) batches.push({ baseOffset, nextOffset, payload, appendTimeMs })
-      }
-      done(error, batches)
-    }
-    readEntries(this.#leadership, offset, bytes, split, allocate)
+  /**
+   * Reads about `bytes` of batches, starting with the one that has the offset, or with the next one if compaction has
+   * removed that record. `done` is called later.
+   */
+  read(offset: number, bytes: number, done: BatchesRead, allocate?: ReadLimit['allocate']): void {
+    readBatches(this.#leadership, offset, bytes, done, allocate)
+  }
+
+  /** Reads the last batches before a position that is not above `compactedTo`. `done` is called later. */
+  readBefore(position: number, done: BatchesRead): void {
+    readBefore(this.#leadership, position, done)
   }
 }

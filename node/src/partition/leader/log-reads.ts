@@ -1,4 +1,4 @@
-// Reads committed records from a leader's log by offset or by time, for tasks that wait for the result.
+// Reads committed records from a leader's log by offset, for tasks that wait for the result.
 // BatchReader suits scattered offsets, and LogScanner suits a pass over a range. Delivery must not
 // wait, so it reads through the cache in ../leases/partition-batches.ts. Held batches have no offsets,
 // and ../held/copy-queue.ts reads them by log index.
@@ -22,12 +22,11 @@ import { boundedRecord } from './batch-decoder.ts'
 import { type IdentifiedBatch, identifiedBatchesOf } from './identities.ts'
 import type { LeaderContext } from './leader-service.ts'
 
-export type OffsetPosition = 'earliest' | 'latest' | { readonly timeMs: number }
-
-export type OffsetsAnswer =
-  | { readonly offset: number; readonly timestampMs?: number; readonly gaps?: readonly OffsetGap[] }
-  /** The error is also `QUORATE_NOT_LEADER` if Raft could not confirm the read, or if part of the log is damaged. */
-  | { readonly error: ErrorCode }
+/** The parts of a leader that are needed to read its log. */
+export type LogReading = Pick<
+  LeaderContext,
+  'host' | 'machine' | 'decoder' | 'runLater' | 'runPaced'
+>
 
 /** One stored batch, decompressed and indexed. */
 export interface ReadyBatch extends Pick<IdentifiedBatch, 'identityAt'> {
@@ -51,7 +50,7 @@ export function readyBatch(stored: IdentifiedBatch, records: WalkedBatch | undef
  * of the event loop, `done` is called later, inside the partition actor.
  */
 export function walkBatch(
-  leadership: LeaderContext,
+  leadership: LogReading,
   stored: IdentifiedBatch,
   done: (batch: ReadyBatch) => void,
 ): void {
@@ -73,7 +72,7 @@ function batchWith(batches: readonly ReadableBatch[], offset: number): ReadableB
  * inside the partition actor, and gets either an error or the entries.
  */
 export function readEntries(
-  { host, machine, runLater }: LeaderContext,
+  { host, machine, runLater }: LogReading,
   offset: number,
   bytes: number,
   done: (error: QuorateError | undefined, entries: readonly LogEntry[]) => void,
@@ -96,7 +95,7 @@ export function readEntries(
   )
 }
 
-function outOfRange(offset: number): QuorateError {
+export function outOfRange(offset: number): QuorateError {
   return new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', `offset ${offset}`)
 }
 
@@ -120,42 +119,6 @@ export function readRecord(
         done(error, records && boundedRecord(records, offset)),
       )
   })
-}
-
-/**
- * Resolves `earliest`, `latest` or a time to an offset, according to the applied state. The result is the offset of a
- * record, or else the position directly after the last one. If a gap ends the log, that is the gap's start: a reader
- * that stops at `latest` waits for a batch that reaches it, and no batch would reach the gap's end.
- *
- * Records that a client has deleted are passed over, unless `includesDeleted` is set.
- */
-export function findPosition(
-  { host, machine, runLater }: LeaderContext,
-  at: OffsetPosition,
-  done: (answer: OffsetsAnswer) => void,
-  { includesDeleted = false } = {},
-): void {
-  const answerFrom = (offset: number, timestampMs?: number): void => {
-    const { gaps, logStart, readableFrom, nextOffset } = machine
-    // Storage may still have records that are below the log start.
-    const first = gaps.after(Math.max(offset, includesDeleted ? logStart.offset : readableFrom))
-    const position = first < nextOffset ? first : gaps.before(nextOffset)
-    const time = timestampMs === undefined ? {} : { timestampMs }
-    done({ offset: position, ...time, ...gaps.asField() })
-  }
-  if (at === 'earliest') answerFrom(0)
-  else if (at === 'latest') answerFrom(machine.nextOffset)
-  else {
-    host.log.offsetAtTime(at.timeMs, host.applied, (error, found) => {
-      runLater(() => {
-        const offset = machine.gaps.after(found?.offset ?? machine.nextOffset)
-        if (error !== undefined) done({ error: readFailure(error, host) })
-        else if (found === undefined || offset >= machine.nextOffset) answerFrom(offset)
-        else if (offset === found.offset) answerFrom(offset, found.appendTimeMs)
-        else answerFrom(offset, host.log.storedBetween(offset).earliestMs)
-      })
-    })
-  }
 }
 
 /** Returns the error code that a reader gets when the leader cannot read its log. */

@@ -53,9 +53,14 @@ export class BatchAdmission {
     return this.#end.nextOffset
   }
 
-  /** The first readable offset once the whole log is applied. */
+  /** The offset at which the log starts once all of it is applied. */
   get startOffset(): number {
     return this.#end.logStart.offset
+  }
+
+  /** The first offset that a fetch can read once the whole log is applied. */
+  get readableFrom(): number {
+    return this.#end.readableFrom
   }
 
   /** Returns one part of the state, including the effects of uncommitted entries. The caller must not modify it. */

@@ -20,6 +20,7 @@ import { changesOf, isReadable } from '../parts/change-codec.ts'
 import { floor } from '../parts/floor.ts'
 import { type GapsPart, gaps } from '../parts/gaps.ts'
 import type { ChangeBatch, HeldChange } from '../parts/held-change.ts'
+import { type Kept, kept } from '../parts/kept.ts'
 import type { ChangeStep, Part, PartKind, PartStep } from '../parts/part.ts'
 import { partKinds } from '../parts/part-kinds.ts'
 import { decodeRestore, type Restore } from '../parts/restore-entry.ts'
@@ -65,6 +66,8 @@ export class PartitionMachine {
   #busyPlaces: readonly number[] | undefined
   /** The element of `#parts` that has the gaps, if `#kinds` includes it. */
   readonly #gaps: GapsPart | undefined
+  /** The element of `#parts` that has the survivors of compaction, if `#kinds` includes it. */
+  readonly #kept: Kept | undefined
   /** The compound entry whose changes a leader is adding one by one. */
   #compound: CompoundStep | undefined
 
@@ -76,6 +79,7 @@ export class PartitionMachine {
     this.#log = new LogProgress(rule, state?.log)
     this.#parts = state?.parts ?? kinds.map((kind) => kind.create())
     this.#gaps = this.#placeOf(gaps) === -1 ? undefined : this.part(gaps)
+    this.#kept = this.#placeOf(kept) === -1 ? undefined : this.part(kept)
     this.#log.rule = this.altered ?? rule
   }
 
@@ -144,12 +148,21 @@ export class PartitionMachine {
     return this.#log.logStart
   }
   /**
-   * The first offset that a fetch can read: the start of the log, or a later offset set by DeleteRecords. A native
-   * group may still receive its unsettled records below it.
+   * The first offset that a fetch can read. It is the start of the log, an earlier offset if compaction has kept older
+   * records, or a later one set by DeleteRecords. A native group may still receive its unsettled records below it.
    */
   get readableFrom(): number {
     const deletedBelow = this.#placeOf(floor) === -1 ? 0 : this.part(floor).offset
-    return Math.max(this.#log.logStart.offset, deletedBelow)
+    const start = this.#kept?.end ? this.#kept.start : this.#log.logStart.offset
+    return Math.max(start, deletedBelow)
+  }
+  /** Counts the readable records at or after `offset`, which must not be inside the compacted offsets. */
+  recordsFrom(offset: number): number {
+    const { end = 0, records = 0 } = this.#kept ?? {}
+    return (
+      (offset < end ? records : 0) +
+      this.gaps.recordsBetween(Math.max(offset, end), this.nextOffset)
+    )
   }
   /** The segment boundaries after the log start, oldest first. */
   get rolls(): readonly RollPoint[] {
@@ -189,13 +202,15 @@ export class PartitionMachine {
     const logStart = entry.type === EntryType.logStart ? logStartOf(entry) : undefined
     if (logStart !== undefined) log.checkLogStart(entry, logStart)
     const restore = entry.type === EntryType.restore ? restoreOf(entry) : undefined
+    const startOffset = Math.max(log.logStart.offset, logStart?.offset ?? 0)
     const step = {
       entry,
       header,
       restore,
       gaps: restore === undefined ? this.gaps : this.#gapsUpTo(restore.offset),
       clockJumpMs: (logStart ?? restore)?.calendarJumpMs ?? 0,
-      startOffset: Math.max(log.logStart.offset, logStart?.offset ?? 0),
+      startOffset,
+      isCompacted: this.#kept?.covers(startOffset) ?? false,
       endOffset: log.nextOffset,
       floor: logStart?.floor,
       retiredIndex: logStart && logStart.index > log.logStart.index ? logStart.index : undefined,
@@ -240,7 +255,7 @@ export class PartitionMachine {
   }
 
   #beginCompound(appendTimeMs: number): CompoundStep {
-    return new CompoundStep(this.#log, this.#parts, this.gaps, appendTimeMs)
+    return new CompoundStep(this.#log, this.#parts, this.gaps, appendTimeMs, this.#kept)
   }
 
   #applyChanges(entry: LogEntry): void {
@@ -322,13 +337,21 @@ class CompoundStep implements ChangeStep {
   readonly index: number
   readonly appendTimeMs: number
   readonly startOffset: number
+  readonly isCompacted: boolean
   readonly endOffset: number
   readonly gaps: OffsetGaps
   offset: number
   position = 0
   readonly #parts: readonly Part[]
 
-  constructor(log: LogProgress, parts: readonly Part[], gaps: OffsetGaps, appendTimeMs: number) {
+  constructor(
+    log: LogProgress,
+    parts: readonly Part[],
+    gaps: OffsetGaps,
+    appendTimeMs: number,
+    survivors: Kept | undefined,
+  ) {
+    this.isCompacted = survivors?.covers(log.logStart.offset) ?? false
     this.gaps = gaps
     this.index = log.applied.index + 1
     this.appendTimeMs = appendTimeMs

@@ -20,6 +20,7 @@
 //          | 29 kafka-change                                                      ; kafka (kafka-change.ts)
 //          | 30 transactional-id-change                                           ; kafka-transaction-change.ts
 //          | 31 id partition offset:uint64 batch | 32 id partition                ; kafka-hold, kafka-empty
+//          | 33 keep                                                              ; keep (keep-change.ts)
 //   name   = 0:uint8 number:uint64 | 1:uint8 id part:uint8 | 2:uint8 id part:uint32
 //   batch  = length:uint32 crc:uint32 records:uint32
 //   place  = index:uint64 position:uint32 length:uint32 crc:uint32
@@ -61,6 +62,7 @@ import {
   readTransactionalIdChange,
   writeTransactionalIdChange,
 } from './kafka-transaction-change.ts'
+import { readKeep, writeKeep } from './keep-change.ts'
 
 const kinds = [
   undefined,
@@ -96,6 +98,7 @@ const kinds = [
   'transactional-id',
   'kafka-hold',
   'kafka-empty',
+  'keep',
 ] as const
 
 export function changeBatch(bytes: Chunks): ChangeBatch {
@@ -121,6 +124,7 @@ export function writeChange(fields: FieldWriter, change: HeldChange): void {
     fields.uint64(change.order)
   } else if (change.kind === 'schedule') writeSchedule(fields, change.schedule)
   else if (change.kind === 'set-by') writeSetter(fields, change)
+  else if (change.kind === 'keep') writeKeep(fields, change)
   else if (change.kind === 'kafka') writeKafkaChange(fields, change.change)
   else if (change.kind === 'transactional-id') writeTransactionalIdChange(fields, change.change)
   else if (change.kind === 'tick' || change.kind === 'skip') {
@@ -283,6 +287,8 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
       return { kind, windowMs: fields.uint32() }
     case 'time':
       return { kind, nowMs: fields.uint64() }
+    case 'keep':
+      return { ...readKeep(fields), batch: readBatch(fields, held) }
     case 'close':
       return { kind }
     case 'schedule':

@@ -90,6 +90,8 @@ export class Cursors implements Part<void> {
   objection(step: PartStep): string | undefined {
     const { entry, startOffset } = step
     if (entry.type === EntryType.logStart) {
+      // A Kafka group may still read what compaction has kept, and only the leader knows which groups those are.
+      if (step.isCompacted) return undefined
       const passed = this.all().find((cursor) => firstAtRisk(cursor) < startOffset)
       return (
         passed && `log start ${startOffset} would delete records that group ${passed.groupId} needs`
@@ -123,7 +125,7 @@ export class Cursors implements Part<void> {
       if (!mayBegin && !isKnown) return `${kind} of group ${groupId}, which has no cursor`
       if (endOf(change) > step.endOffset)
         return `${kind} of group ${groupId} is beyond the end of the log`
-      if (starts && change.offset < step.startOffset) {
+      if (starts && change.offset < step.startOffset && !step.isCompacted) {
         return `group ${groupId} starts before the start of the log`
       }
       exists.set(groupId, kind !== 'drop')

@@ -12,6 +12,7 @@ import type {
 import type { Recurrence } from '@quorate/protocol/private'
 import type { KafkaChange } from './kafka-change.ts'
 import type { TransactionalIdChange } from './kafka-transaction-change.ts'
+import type { KeepChange } from './keep-change.ts'
 import type { ChangeStep } from './part.ts'
 
 /** The batch of a change, with the checksum that identifies it while it is held. */
@@ -176,6 +177,8 @@ export type HeldChange =
   | { readonly kind: 'expire'; readonly id: string }
   /** The topic is being deleted, so no further hold or commit is accepted. */
   | { readonly kind: 'close' }
+  /** Copies the records that survive compaction. It needs `kafkaLevel`. */
+  | KeepChange
   /** Changes a Kafka group in `$kafka`. It needs `kafkaLevel`. */
   | { readonly kind: 'kafka'; readonly change: KafkaChange }
   /** Changes a transactional id in `$kafka`. This change and the next two need `kafkaLevel`. */

@@ -13,6 +13,7 @@ import { holds } from './holds.ts'
 import { idempotencyKeys } from './idempotency-keys.ts'
 import { kafkaGroups } from './kafka-groups.ts'
 import { transactionalIds } from './kafka-transactions.ts'
+import { kept } from './kept.ts'
 import type { PartKind } from './part.ts'
 import { producers } from './producers.ts'
 import { receipts } from './receipts.ts'
@@ -37,4 +38,5 @@ export const partKinds: readonly PartKind[] = [
   deadLetters,
   kafkaGroups,
   transactionalIds,
+  kept,
 ]

@@ -16,8 +16,10 @@ export interface PartStep {
   readonly header: BatchHeader | undefined
   /** How far the wall clock jumped ahead before this entry, usually 0. A jump must not make anything expire. */
   readonly clockJumpMs: number
-  /** The first readable offset once the entry is applied. */
+  /** The first offset that the log has an entry for, once this entry is applied. */
   readonly startOffset: number
+  /** True if compaction has kept the surviving records below `startOffset`. */
+  readonly isCompacted?: boolean
   /** The end offset of the log before this entry. */
   readonly endOffset: number
   /** The offsets that restores have skipped, once the entry is applied. */
@@ -31,7 +33,8 @@ export interface PartStep {
 }
 
 /** The position of a change within its compound entry. It is valid only during the call. */
-export interface ChangeStep extends Pick<PartStep, 'startOffset' | 'endOffset' | 'gaps'> {
+export interface ChangeStep
+  extends Pick<PartStep, 'startOffset' | 'isCompacted' | 'endOffset' | 'gaps'> {
   readonly index: number
   readonly appendTimeMs: number
   /** The first offset of the change's batch. It applies only to a readable batch. */

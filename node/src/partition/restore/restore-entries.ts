@@ -8,6 +8,7 @@ import { required } from '../../observe/invariants.ts'
 import { EntryRun } from '../../replication/entry-run.ts'
 import { encodeLogStart } from '../../replication/log-start.ts'
 import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
+import { withFloor } from '../compaction/pass-plan.ts'
 import { firstAtRisk, neededBelow } from '../cursors/cursor.ts'
 import { CompoundDraft } from '../held/compound-draft.ts'
 import { judgeRelease } from '../held/transaction-rules.ts'
@@ -17,6 +18,7 @@ import { encodeCursorChange } from '../parts/cursor-entry.ts'
 import { cursors } from '../parts/cursors.ts'
 import { delays } from '../parts/delays.ts'
 import { holds } from '../parts/holds.ts'
+import { kept } from '../parts/kept.ts'
 import { encodeRestore, type MovedCount } from '../parts/restore-entry.ts'
 import type { SalvageFacts } from './survey.ts'
 
@@ -129,7 +131,8 @@ function announceStart(
     const change = encodeCursorChange({ kind: 'overtake', groupId: cursor.groupId, offset, lost })
     admission.appended(run.add(EntryType.cursor, chunksOf(change)))
   }
-  admission.appended(run.add(EntryType.logStart, encodeLogStart({ index, offset, chain })))
+  const logStart = withFloor({ index, offset, chain }, machine, admission.part(kept))
+  admission.appended(run.add(EntryType.logStart, encodeLogStart(logStart)))
 }
 
 /**

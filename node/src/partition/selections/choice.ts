@@ -7,7 +7,7 @@ import { groupBy } from '@quorate/protocol/private'
 import type { Respond } from '../../api/request.ts'
 import type { Cursor } from '../cursors/cursor.ts'
 import type { LeaderContext } from '../leader/leader-service.ts'
-import { findPosition, type OffsetsAnswer } from '../leader/log-reads.ts'
+import { findPosition, type OffsetsAnswer } from '../leader/positions.ts'
 import { isFilterable, type RecordTest, recordTest } from '../leases/header-filter.ts'
 
 const encoder = new TextEncoder()

@@ -51,3 +51,20 @@ export function batchesOf(entry: Content): ReadableBatch[] {
     },
   )
 }
+
+export interface StoredBatch extends ReadableBatch {
+  readonly appendTimeMs: number
+}
+
+/** Returns the readable batches of entries, starting with the one that has the offset. */
+export function storedBatchesOf(entries: readonly LogEntry[], offset: number): StoredBatch[] {
+  const batches: StoredBatch[] = []
+  for (const entry of entries) {
+    // A records entry is one batch and knows its offsets, so its header need not be parsed.
+    const inEntry = entry.type === EntryType.records ? [entry] : batchesOf(entry)
+    const { appendTimeMs } = entry
+    for (const { baseOffset, nextOffset, payload } of inEntry)
+      if (nextOffset > offset) batches.push({ baseOffset, nextOffset, payload, appendTimeMs })
+  }
+  return batches
+}

@@ -1,0 +1,342 @@
+// Schedules compaction at a partition's leader, and proposes its log entries. A *run* confirms the topic's options, waits
+// for the node's turn, extends the key map, and carries out a pass if pass-plan.ts finds one due. It starts when the log
+// has grown by a step, or when old records call for it. README.md has the invariants.
+
+import { QuorateError } from '@quorate/protocol'
+import { runTask, type Task, waitFor } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
+import { compacts, type TopicConfig } from '../../metadata/topic-config.ts'
+import { asError } from '../../observe/background-work.ts'
+import type { EntryRun } from '../../replication/entry-run.ts'
+import { encodeLogStart, type LogStart } from '../../replication/log-start.ts'
+import type { TellEvent } from '../../replication/replica-events.ts'
+import { EntryType } from '../../storage/log/log-entry.ts'
+import type { RetentionPins } from '../delivery/retention-pins.ts'
+import { CompoundDraft } from '../held/compound-draft.ts'
+import {
+  admissionOf,
+  type LeaderContext,
+  type LeaderService,
+  type Obstacle,
+} from '../leader/leader-service.ts'
+import type { LogReading } from '../leader/log-reads.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
+import type { KeepChange } from '../parts/keep-change.ts'
+import { kept } from '../parts/kept.ts'
+import { KeyMap } from './key-map.ts'
+import type { Compactor, NodeCompaction } from './node-compaction.ts'
+import { CompactionPass } from './pass.ts'
+import {
+  blockingGroup,
+  floorForRetention,
+  isOverdue,
+  isPeriodicDue,
+  mappablePoint,
+  mayCover,
+  neededBytesOf,
+  type PassFacts,
+  planPass,
+  stepBytesOf,
+  uncoveredFrom,
+} from './pass-plan.ts'
+
+export interface CompactionDependencies {
+  readonly node: NodeCompaction
+  readonly pins: RetentionPins
+  readonly event: TellEvent
+  /** Calls `run` in a later turn, once this node has all metadata committed before the call. */
+  whenCaughtUp(run: () => void): void
+  /** Returns the cluster time, or undefined if ages cannot be trusted. */
+  trustedNowMs(): number | undefined
+  /** Lets retention delete the segments that have become unnecessary. */
+  retire(): void
+}
+
+/** One run. Its task is abandoned by never resuming it. */
+interface Run {
+  /** The options and the first readable offset when its pass was planned. No change is proposed once they differ. */
+  basis?: { readonly config: TopicConfig; readonly readableFrom: number }
+  /** What it wants to append next. */
+  pending?: KeepChange | Pick<LogStart, 'roll' | 'floor'> | undefined
+  /** The task continues with `resume` once `isOver` returns true. */
+  waiting?: { isOver(): boolean; resume(): void } | undefined
+}
+
+/** The size of the `keep` changes that may be uncommitted at a time. */
+const uncommittedBytesMax = 2 * 1024 * 1024
+/** The pause after a run that has failed or met an obstacle. */
+const retryMs = 5000
+/** A run that meets an obstacle is repeated to see whether that has gone, after this multiple of its duration. */
+const obstaclePauseFactor = 50
+
+export class CompactionService implements LeaderService, Compactor {
+  readonly #leadership: LeaderContext
+  readonly #dependencies: CompactionDependencies
+  #run: Run | undefined
+  /** The entries of this service that are not applied yet, oldest first. */
+  #uncommitted: { readonly index: number; readonly byteLength: number }[] = []
+  /** The value of `logBytes` at which the next run starts. It is Infinity while the topic is not compacted. */
+  #dueLogBytes = Infinity
+  /** The value of `logBytes` and the size of the log when the keys were last mapped. */
+  #mapped = { logBytes: 0, sizeBytes: 0 }
+  #pausedUntilMs = 0
+  #obstacle: Obstacle | undefined
+  #hasTurn = false
+
+  constructor(leadership: LeaderContext, dependencies: CompactionDependencies) {
+    this.#leadership = leadership
+    this.#dependencies = dependencies
+  }
+
+  get obstacle(): Obstacle | undefined {
+    return this.#obstacle
+  }
+
+  /** Returns the reason why compaction cannot go on, if there is one. */
+  heldBy(): string | undefined {
+    const [obstacle, config] = [this.#obstacle, this.#leadership.config()]
+    if (!compacts(config)) return undefined
+    if (obstacle)
+      return `compaction-stopped: at offset ${obstacle.offset}, because ${obstacle.reason}`
+    const group = blockingGroup(this.#facts(config))
+    return group && `held-back-by-group: ${group}`
+  }
+
+  begun(): void {
+    if (compacts(this.#leadership.config())) this.#dueLogBytes = 0
+  }
+
+  /** Called periodically once the leader is ready. */
+  tick(): void {
+    const { machine } = this.#leadership
+    const config = this.#leadership.config()
+    if (!compacts(config)) {
+      this.#dependencies.node.takeMap(this)
+      this.#dueLogBytes = Infinity
+      this.#obstacle = undefined
+      if (machine.part(kept).end === 0) return
+    } else if (this.#dueLogBytes === Infinity) this.#dueLogBytes = 0
+    if (this.#run !== undefined || config === undefined) return
+    const facts = this.#facts(config)
+    const isDue = compacts(config) && (isPeriodicDue(facts) || this.#isOpenTooLong(facts))
+    if (isDue || floorForRetention(facts) !== undefined) this.#start()
+    else this.applied()
+  }
+
+  applied(): void {
+    const { applied, logBytes } = this.#leadership.machine
+    while (this.#uncommitted.length > 0 && this.#uncommitted[0]!.index <= applied.index)
+      this.#uncommitted.shift()
+    if (this.#run !== undefined) this.woken()
+    else if (logBytes >= this.#dueLogBytes) this.#start()
+  }
+
+  woken(): void {
+    const run = this.#run
+    if (run?.pending !== undefined) this.#leadership.proposeSoon()
+    if (run?.waiting?.isOver() !== true) return
+    const { resume } = run.waiting
+    run.waiting = undefined
+    this.#inRun(run, resume)
+  }
+
+  propose(entries: EntryRun, admission: BatchAdmission): void {
+    const run = this.#run
+    const { machine, handingOver } = this.#leadership
+    if (run?.pending === undefined || handingOver) return
+    const { pending, basis } = run
+    const isSame = basis?.config === this.#leadership.config()
+    if (!isSame || basis?.readableFrom !== admission.readableFrom) {
+      this.abandon()
+      return
+    }
+    let byteLength = 0
+    if ('kind' in pending) {
+      // A pass stops on a full disk, whose reserve is for work that frees space at once.
+      if (pending.batch.count > 0 && this.#leadership.storage.writable() !== undefined) {
+        this.#pause()
+        return
+      }
+      byteLength = pending.batch.bytes.byteLength
+      const draft = new CompoundDraft(entries, admission)
+      draft.reserve(byteLength)
+      draft.add(pending)
+      draft.seal()
+    } else {
+      const logStart = { ...machine.logStart, ...pending }
+      admission.appended(entries.add(EntryType.logStart, encodeLogStart(logStart)))
+    }
+    this.#dependencies.node.counts.copiedBytes += byteLength
+    this.#uncommitted.push({ index: entries.nextIndex - 1, byteLength })
+    run.pending = undefined
+    this.woken()
+  }
+
+  /** Ends the current run, if there is one. What it has proposed stays valid. */
+  abandon(): void {
+    if (this.#run === undefined) return
+    this.#run = undefined
+    this.#hasTurn = false
+    this.#dependencies.node.leave(this)
+  }
+
+  close(): void {
+    this.abandon()
+    this.#dueLogBytes = Infinity
+    this.#dependencies.node.takeMap(this)
+  }
+
+  takeTurn(): void {
+    const run = this.#run
+    this.#hasTurn = true
+    if (run !== undefined) this.#inRun(run, () => this.woken())
+  }
+
+  /** Runs a callback later, inside the partition actor, unless the run has been abandoned by then. */
+  #inRun(run: Run, callback: () => void): void {
+    this.#leadership.runLater(() => {
+      if (this.#run === run) callback()
+    })
+  }
+
+  #pause(): void {
+    this.#pausedUntilMs = this.#leadership.clock.monotonicMs() + retryMs
+    this.abandon()
+  }
+
+  #start(): void {
+    const { clock, admission } = this.#leadership
+    if (admission === undefined || clock.monotonicMs() < this.#pausedUntilMs) return
+    const run: Run = {}
+    this.#run = run
+    const failed = (error: unknown): void => {
+      if (this.#run !== run) return
+      this.#pause()
+      // A read fails if retention has overtaken it, or because of damage, which is reported and repaired elsewhere.
+      if (error instanceof QuorateError) return
+      this.#dependencies.event('compaction.failed', { reason: asError(error).message })
+    }
+    const after = (): never => {
+      throw new Error('compaction sets no timers')
+    }
+    const scope = { host: { monotonicMs: () => clock.monotonicMs(), after }, failed }
+    runTask(scope, this.#work(run), () => {
+      this.abandon()
+      this.applied()
+    })
+  }
+
+  *#work(run: Run): Task {
+    const { machine } = this.#leadership
+    const { node, whenCaughtUp } = this.#dependencies
+    // Outdated options could remove records that the current ones keep.
+    yield* waitFor((resume) => whenCaughtUp(() => this.#inRun(run, resume)))
+    yield* this.#until(run, () => this.#uncommitted.length === 0)
+    const config = this.#leadership.config()
+    // The next call of `tick` makes a run due again, unless this one gets further.
+    this.#dueLogBytes = Infinity
+    if (config === undefined) return
+    run.basis = { config, readableFrom: machine.readableFrom }
+    const floor = floorForRetention(this.#facts(config))
+    if (floor !== undefined) {
+      yield* this.#append(run, { floor })
+      run.basis = { config, readableFrom: admissionOf(this.#leadership).readableFrom }
+    }
+    if (!compacts(config)) return
+    const stepBytes = stepBytesOf(machine, config)
+    const isOpenFull = machine.logBytes - machine.lastRoll.logBytes >= stepBytes / 2
+    const endsSegment = isOpenFull || this.#isOpenTooLong(this.#facts(config))
+    if (endsSegment) yield* this.#append(run, { roll: true })
+    this.#dueLogBytes = machine.logBytes + stepBytes
+    yield* this.#until(run, () => this.#uncommitted.length === 0)
+    if (!this.#isWorthMapping(this.#facts(config))) return
+    node.enter(this)
+    yield* this.#until(run, () => this.#hasTurn)
+    yield* this.#compact(run, config)
+  }
+
+  /** Returns true if the open segment has records that would be due for a periodic pass if it were closed. */
+  #isOpenTooLong(facts: PassFacts): boolean {
+    const { nextOffset, lastRoll, lastRecordsTimeMs } = facts.machine
+    return nextOffset > lastRoll.offset && isOverdue(facts, lastRecordsTimeMs)
+  }
+
+  /** Without a stored map, the whole log must be read. That waits until the log has grown by half. */
+  #isWorthMapping(facts: PassFacts): boolean {
+    if (isPeriodicDue(facts)) return true
+    const grownBytes = facts.machine.logBytes - this.#mapped.logBytes
+    const isCheap = this.#dependencies.node.hasMap(this) || 2 * grownBytes >= this.#mapped.sizeBytes
+    return isCheap && mayCover(facts)
+  }
+
+  *#compact(run: Run, config: TopicConfig): Task {
+    const { machine, clock } = this.#leadership
+    const { node, event, retire } = this.#dependencies
+    const from = uncoveredFrom(machine)
+    const stored = node.takeMap(this)
+    const mappable = mappablePoint(this.#facts(config))
+    const isUsable = stored?.from === from && stored.to <= mappable.offset
+    const map = isUsable ? stored : new KeyMap(from, limits.compactionMapBytes)
+    const startedMs = clock.monotonicMs()
+    const keep = (change: KeepChange): Task => this.#append(run, change)
+    const read = (byteLength: number): void => {
+      node.counts.readBytes += byteLength
+    }
+    const pass = new CompactionPass({ leadership: this.#contextOf(run), keep, read }, map)
+    yield* pass.extendMap(mappable.offset)
+    const facts = this.#facts(config)
+    this.#mapped = { logBytes: machine.logBytes, sizeBytes: neededBytesOf(machine) }
+    const plan = planPass(facts, map, mappable)
+    if (plan !== undefined) yield* pass.copy(plan, facts)
+    const { obstacle } = pass
+    if (obstacle !== undefined && obstacle.offset !== this.#obstacle?.offset)
+      event('compaction.stopped', { ...obstacle })
+    this.#obstacle = obstacle
+    if (obstacle === undefined) node.storeMap(this, map)
+    else {
+      const nowMs = clock.monotonicMs()
+      this.#pausedUntilMs = nowMs + Math.max(retryMs, obstaclePauseFactor * (nowMs - startedMs))
+    }
+    this.#hasTurn = false
+    node.leave(this)
+    yield* this.#until(run, () => this.#uncommitted.length === 0)
+    retire()
+  }
+
+  /** Returns the leader's context for a pass, which is not continued once its run has been abandoned. */
+  #contextOf(run: Run): LogReading {
+    const leadership = this.#leadership
+    const { host, machine, decoder } = leadership
+    const guarded = (step: () => void) => (): void => {
+      if (this.#run === run) step()
+    }
+    return {
+      host,
+      machine,
+      decoder,
+      runLater: (step) => leadership.runLater(guarded(step)),
+      runPaced: (step) => leadership.runPaced(guarded(step)),
+    }
+  }
+
+  *#append(run: Run, pending: Run['pending']): Task {
+    run.pending = pending
+    this.#leadership.proposeSoon()
+    const bytesOf = (): number => this.#uncommitted.reduce((sum, each) => sum + each.byteLength, 0)
+    yield* this.#until(run, () => run.pending === undefined && bytesOf() < uncommittedBytesMax)
+  }
+
+  *#until(run: Run, isOver: () => boolean): Task {
+    if (isOver()) return
+    yield* waitFor((resume) => {
+      run.waiting = { isOver, resume }
+    })
+  }
+
+  #facts(config: TopicConfig): PassFacts {
+    const { host, machine } = this.#leadership
+    const nowMs = this.#dependencies.trustedNowMs()
+    const pin = this.#dependencies.pins.compactionPin(machine, nowMs)
+    return { machine, config, nowMs, logTimeMs: host.logTimeMs(), pin }
+  }
+}

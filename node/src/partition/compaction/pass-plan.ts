@@ -1,0 +1,230 @@
+// Decides whether a partition is due for a pass of compaction, how far the pass goes, and which kept ranges it rewrites
+// or retention drops. All functions are pure. README.md explains the terms.
+
+import { topicOption } from '@quorate/protocol/private'
+import { limits } from '../../limits/limits.ts'
+import { retentionOf, type TopicConfig } from '../../metadata/topic-config.ts'
+import type { RollPoint } from '../../replication/log-progress.ts'
+import type { LogStart } from '../../replication/log-start.ts'
+import { isOlder, type KeptRecords, type RetentionTime } from '../../replication/retention.ts'
+import { heldBytesOf } from '../held/held-bytes.ts'
+import type { PartitionMachine } from '../machine/machine.ts'
+import { type Kept, type KeptRange, kept } from '../parts/kept.ts'
+import type { KeyMap } from './key-map.ts'
+
+export interface PassFacts extends RetentionTime {
+  readonly machine: PartitionMachine
+  readonly config: TopicConfig
+  /** The oldest records that a native group still needs. */
+  readonly pin: KeptRecords | undefined
+}
+
+export interface PassPlan {
+  /** The ranges to rewrite, in the order of their offsets. */
+  readonly ranges: readonly KeptRange[]
+  /** The value of `Kept.end` after the pass. */
+  readonly end: number
+}
+
+/** A pass is due when the log is this many times as large as its live records. */
+const sizeFactor = 2
+/** The factor is lowered to stay within `retentionBytes`, but not below this, where most of the log would be copied. */
+const sizeFactorMin = 1.25
+/** The leader checks the size of the log each time that it has grown by this share. */
+const stepShare = 1 / 10
+/** Periodic passes are so rare that they rewrite no more than this on average. */
+const periodicBytesPerMs = 64
+const rangeBytesMax = 256 * 1024
+/** In the size of a range, a record counts as at least this, because readers get a batch header for it. */
+const recordWeightMin = 64
+
+export function rangeBytesOf({ segmentBytes }: TopicConfig): number {
+  return Math.min(rangeBytesMax, Math.floor(segmentBytes / 4))
+}
+
+export function weightOf(byteLength: number, count: number): number {
+  return Math.max(byteLength, count * recordWeightMin)
+}
+
+/** Returns the last segment end up to which the log can be deleted without losing a survivor. */
+export function retirableRoll(
+  machine: PartitionMachine,
+  part: Kept = machine.part(kept),
+): RollPoint {
+  if (part.end === 0) return machine.logStart
+  const firstIndex = part.firstIndex()
+  const isFree = ({ index, offset }: RollPoint): boolean => offset <= part.end && index < firstIndex
+  return machine.rolls.findLast(isFree) ?? machine.logStart
+}
+
+/**
+ * Returns a log start that the machine accepts. If it deletes survivors or uncovered records, it comes from retention, and
+ * must then raise the floor. `part` is the state at the end of the log.
+ */
+export function withFloor(logStart: LogStart, machine: PartitionMachine, part: Kept): LogStart {
+  const isLossless = part.end === 0 || logStart.index <= retirableRoll(machine, part).index
+  return isLossless ? logStart : { ...logStart, floor: logStart.offset }
+}
+
+/** Returns the size of the log without the segments that only wait to be deleted. */
+export function neededBytesOf(machine: PartitionMachine): number {
+  return machine.logBytes - retirableRoll(machine).logBytes
+}
+
+/** Returns by how many bytes the log may grow before the leader checks its size again. */
+export function stepBytesOf(machine: PartitionMachine, { segmentBytes }: TopicConfig): number {
+  const bytesMin = Math.min(segmentBytes, limits.compactionStepBytes)
+  return Math.max(bytesMin, Math.floor(stepShare * neededBytesOf(machine)))
+}
+
+/** Returns the first offset that a pass has yet to cover. */
+export function uncoveredFrom(machine: PartitionMachine): number {
+  return Math.max(machine.part(kept).end, machine.readableFrom)
+}
+
+/** Returns the ends of the segments that are older than `minCompactionLag`. */
+function agedRolls(facts: PassFacts): readonly RollPoint[] {
+  const lagMs = topicOption(facts.config, 'minCompactionLagMs')
+  const { rolls } = facts.machine
+  if (lagMs === 0) return rolls
+  return rolls.filter(({ recordsTimeMs }) => isOlder(facts, recordsTimeMs, lagMs))
+}
+
+export type MappablePoint = Pick<RollPoint, 'offset' | 'logBytes'>
+
+/** Returns the point up to which records may replace older ones. */
+export function mappablePoint(facts: PassFacts): MappablePoint {
+  const { machine, config } = facts
+  if (topicOption(config, 'minCompactionLagMs') > 0)
+    return agedRolls(facts).at(-1) ?? machine.logStart
+  return { offset: machine.nextOffset, logBytes: machine.logBytes }
+}
+
+/** Returns the segment ends up to which a pass may go. */
+function coverableRolls(facts: PassFacts): readonly RollPoint[] {
+  const { index } = retirableRoll(facts.machine)
+  const pinned = facts.pin?.offset ?? Infinity
+  return agedRolls(facts).filter((roll) => roll.index > index && roll.offset <= pinned)
+}
+
+/** Returns the name of the native group that keeps more than one closed segment from being compacted, if any. */
+export function blockingGroup(facts: PassFacts): string | undefined {
+  const { pin } = facts
+  return pin && pin.offset < (agedRolls(facts).at(-2)?.offset ?? 0) ? pin.by : undefined
+}
+
+/** Returns true if a pass would be possible, so that it is worth mapping the keys. */
+export function mayCover(facts: PassFacts): boolean {
+  return coverableRolls(facts).length > 0
+}
+
+/** Returns the time for which a periodic pass lets its work wait, because it may have to rewrite all ranges. */
+function periodicWaitMs(machine: PartitionMachine): number {
+  return Math.floor(machine.part(kept).keptBytes / periodicBytesPerMs)
+}
+
+/** Returns true if records that were appended at this time have waited long enough for a periodic pass. */
+export function isOverdue(facts: PassFacts, recordsTimeMs: number): boolean {
+  const { machine, config } = facts
+  return isOlder(facts, recordsTimeMs, Math.max(config.segmentMs, periodicWaitMs(machine)))
+}
+
+/** Returns true if a tombstone that was first kept at this steady time has been expired for `extraMs`. */
+export function hasExpired(facts: PassFacts, keptMs: number, extraMs = 0): boolean {
+  const retentionMs = topicOption(facts.config, 'deleteRetentionMs')
+  const { jumpsMs } = facts.machine.part(kept)
+  return keptMs > 0 && isOlder(facts, keptMs + jumpsMs, retentionMs + extraMs)
+}
+
+/** Returns true if old records or expired tombstones call for a pass, whatever the size of the log. */
+export function isPeriodicDue(facts: PassFacts): boolean {
+  const { machine } = facts
+  const from = uncoveredFrom(machine)
+  const oldest = coverableRolls(facts).find(({ offset }) => offset > from)
+  if (oldest !== undefined && isOverdue(facts, oldest.recordsTimeMs)) return true
+  const waitMs = periodicWaitMs(machine)
+  return machine.part(kept).ranges.some(({ tombstoneMs }) => hasExpired(facts, tombstoneMs, waitMs))
+}
+
+/** Returns the pass that is due, if any. The map must have been extended as far towards `mappable` as possible. */
+export function planPass(
+  facts: PassFacts,
+  map: KeyMap,
+  mappable: MappablePoint,
+): PassPlan | undefined {
+  const { machine } = facts
+  const isPeriodic = isPeriodicDue(facts)
+  const roll = isPeriodic ? coverableRolls(facts).at(-1) : rollForSize(facts, map, mappable)
+  if (roll === undefined && !isPeriodic) return undefined
+  const part = machine.part(kept)
+  const wantedEnd = Math.min(roll?.offset ?? 0, map.to)
+  const end = wantedEnd > machine.logStart.offset ? Math.max(part.end, wantedEnd) : part.end
+  // If the map stops short of `roll`, the segments after its end stay, and so can the ranges in them.
+  const retired = machine.rolls.findLast(
+    ({ index, offset }) => index <= (roll?.index ?? 0) && offset <= end,
+  )
+  const isDue = (range: KeptRange | undefined): boolean =>
+    range !== undefined &&
+    (range.index <= (retired?.index ?? 0) ||
+      range.checkedTo < end ||
+      (isPeriodic && hasExpired(facts, range.tombstoneMs)))
+  // A small range is merged into a neighbour that is being written, so that the number of ranges follows their size.
+  const smallBytes = rangeBytesOf(facts.config) / 2
+  const ranges = part.ranges.filter((range, at, all) => {
+    if (isDue(range)) return true
+    const isNextDue = at === all.length - 1 ? end > part.end : isDue(all[at + 1])
+    return weightOf(range.byteLength, range.count) < smallBytes && (isNextDue || isDue(all[at - 1]))
+  })
+  return ranges.length > 0 || end > part.end ? { ranges, end } : undefined
+}
+
+/** Returns the segment end up to which the log must be deleted to have its target size, if it is too large. */
+function rollForSize(
+  facts: PassFacts,
+  map: KeyMap,
+  mappable: MappablePoint,
+): RollPoint | undefined {
+  const { machine, config } = facts
+  const rolls = coverableRolls(facts)
+  const { logBytes: fromBytes } = retirableRoll(machine)
+  const { keptBytes } = machine.part(kept)
+  const sizeBytes = mappable.logBytes - fromBytes - heldBytesOf(machine)
+  // The live size is unknown if the map is incomplete. The pass then rewrites all ranges, which must be worth it.
+  if (map.to < mappable.offset)
+    return sizeBytes >= sizeFactor * keptBytes ? rolls.at(-1) : undefined
+  const liveBytes = map.liveBytes + keptBytes
+  const { retentionBytes } = retentionOf(config)
+  const roomBytes = retentionBytes < 0 ? Infinity : 0.75 * retentionBytes
+  const targetBytes = Math.max(
+    sizeFactorMin * liveBytes,
+    Math.min(sizeFactor * liveBytes, roomBytes),
+  )
+  if (sizeBytes <= targetBytes) return undefined
+  return (
+    rolls.find(({ logBytes }) => logBytes - fromBytes >= sizeBytes - targetBytes) ?? rolls.at(-1)
+  )
+}
+
+/** Returns the floor that drops the ranges which are past the topic's retention, or undefined if there are none. */
+export function floorForRetention(facts: PassFacts): number | undefined {
+  const { machine } = facts
+  const { retentionMs, retentionBytes } = retentionOf(facts.config)
+  const { ranges, jumpsMs, end } = machine.part(kept)
+  if (ranges.length === 0 || (retentionMs < 0 && retentionBytes < 0)) return undefined
+  // This counts the bytes after a range: those of the later ranges, and those of the segments that are not covered.
+  const covered = machine.rolls.findLast(({ offset }) => offset <= end) ?? machine.logStart
+  const coveredBytes = sumOf(ranges.filter(({ index }) => index <= covered.index))
+  let laterBytes = machine.logBytes - covered.logBytes + coveredBytes - heldBytesOf(machine)
+  let floor: number | undefined
+  for (const range of ranges) {
+    laterBytes -= range.byteLength
+    const isTooMuch = retentionBytes >= 0 && laterBytes >= retentionBytes
+    if (!isTooMuch && !isOlder(facts, range.recordsTimeMs + jumpsMs, retentionMs)) break
+    floor = range.nextOffset
+  }
+  return floor
+}
+
+function sumOf(ranges: readonly KeptRange[]): number {
+  return ranges.reduce((sum, { byteLength }) => sum + byteLength, 0)
+}

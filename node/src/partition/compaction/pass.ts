@@ -1,0 +1,195 @@
+// The work of compaction at one leader: it reads the log to extend the key map, and copies the survivors that a plan
+// calls for. Both are tasks, which continue inside the partition actor. compaction-service.ts runs them.
+
+import { allocate, batchHeaderBytes } from '@quorate/protocol'
+import { maxKafkaBatchBytes } from '@quorate/protocol/private'
+import { resultOf, type Task, waitFor } from '../../api/task.ts'
+import { type StoredBatch, storedBatchesOf } from '../../storage/log/compound-entry.ts'
+import { readRange } from '../leader/kept-reads.ts'
+import type { Obstacle } from '../leader/leader-service.ts'
+import { type LogReading, type ReadyBatch, readEntries, walkBatch } from '../leader/log-reads.ts'
+import { packedBytesOf, type RawRecord, rawRecordsOf } from '../leader/packed-records.ts'
+import type { KeepChange } from '../parts/keep-change.ts'
+import { type KeptRange, kept } from '../parts/kept.ts'
+import { firstThat } from '../tables/first-that.ts'
+import type { KeyMap } from './key-map.ts'
+import { hasExpired, type PassFacts, type PassPlan } from './pass-plan.ts'
+import { RangeBuilder, type Survivors } from './range-builder.ts'
+
+export interface PassDependencies {
+  /** Its `runLater` and `runPaced` drop their callbacks once the work has been abandoned. */
+  readonly leadership: LogReading
+  /** Proposes a change, and returns once it has been copied into the log and there is room for another. */
+  keep(change: KeepChange): Task
+  /** Called with the size of each read. */
+  read(byteLength: number): void
+}
+
+const readBytes = 1024 * 1024
+/** The number of records that are examined before the event loop may get a turn. */
+const stepRecords = 2048
+/** The largest record that fits into an uncompressed batch. The rest is its length, its attributes and two deltas. */
+const contentBytesMax = maxKafkaBatchBytes - batchHeaderBytes - 6
+
+export class CompactionPass {
+  /** Set when the work has stopped early at a record. The map must then be discarded. */
+  obstacle: Obstacle | undefined
+  readonly #dependencies: PassDependencies
+  readonly #leadership: LogReading
+  readonly #map: KeyMap
+  /** All reads of segments share this buffer, because a new one for each would cost more than the read itself. */
+  #buffer: Uint8Array | undefined
+
+  constructor(dependencies: PassDependencies, map: KeyMap) {
+    this.#dependencies = dependencies
+    this.#leadership = dependencies.leadership
+    this.#map = map
+  }
+
+  /** Extends the map up to an offset, or until it is full or meets an obstacle. */
+  *extendMap(to: number): Task {
+    const map = this.#map
+    const reached = yield* this.#walk(map.to, to, function* (records) {
+      return records.find((record) => !map.set(record, packedBytesOf(record)))?.offset
+    })
+    map.to = Math.max(map.to, reached)
+  }
+
+  /** Carries out a plan. Throws a QuorateError if the log cannot be read. */
+  *copy(plan: PassPlan, facts: PassFacts): Task {
+    const { machine } = this.#leadership
+    const part = machine.part(kept)
+    const coveredTo = Math.max(part.end, machine.logStart.offset)
+    const lastOffset = machine.gaps.before(machine.nextOffset) - 1
+    const builder = new RangeBuilder(facts.config, this.#map.to, lastOffset)
+    const { readableFrom } = machine
+    const survives = (record: RawRecord): boolean =>
+      record.offset >= readableFrom &&
+      !this.#map.isReplaced(record, packedBytesOf(record)) &&
+      (record.offset === lastOffset || !hasExpired(facts, record.keptMs))
+
+    for (const [at, range] of plan.ranges.entries()) {
+      const successor = part.ranges[part.positionOf(range.nextOffset)]
+      const records = (yield* this.#readRange(range)).filter(survives)
+      const { firstOffset: from, nextOffset: to, recordsTimeMs } = range
+      yield* this.#add(builder, { from, to, records, recordsTimeMs })
+      // A change replaces all ranges in its interval, so it must end before one that the plan leaves alone.
+      if (successor !== plan.ranges[at + 1]) yield* this.#finish(builder)
+    }
+    if (plan.end > coveredTo) yield* this.#cover(builder, coveredTo, plan.end, survives)
+    yield* this.#finish(builder)
+  }
+
+  *#cover(
+    builder: RangeBuilder,
+    from: number,
+    to: number,
+    survives: (record: RawRecord) => boolean,
+  ): Task {
+    const { machine } = this.#leadership
+    let coveredTo = from
+    const visit = function* (
+      this: CompactionPass,
+      records: readonly RawRecord[],
+    ): Task<number | undefined> {
+      const { rolls, lastRoll } = machine
+      const roll = rolls[firstThat(rolls, ({ offset }) => offset > records[0]!.offset)] ?? lastRoll
+      const recordsTimeMs = Math.max(0, roll.recordsTimeMs - machine.part(kept).jumpsMs)
+      for (const record of records) {
+        if (!survives(record)) continue
+        if (record.contentTo - record.contentFrom > contentBytesMax) {
+          const reason = 'its record is too large without compression'
+          this.obstacle = { offset: record.offset, reason }
+          return record.offset
+        }
+        const one = { from: coveredTo, to: record.offset + 1, records: [record], recordsTimeMs }
+        yield* this.#add(builder, one)
+        coveredTo = one.to
+      }
+      return undefined
+    }
+    const reached = yield* this.#walk(this.#map.from, to, visit.bind(this))
+    if (reached > coveredTo)
+      yield* this.#add(builder, { from: coveredTo, to: reached, records: [], recordsTimeMs: 0 })
+    this.#map.from = reached
+  }
+
+  *#add(builder: RangeBuilder, survivors: Survivors): Task {
+    const { host, machine } = this.#leadership
+    if (!builder.hasRoomFor(survivors)) yield* this.#finish(builder)
+    builder.add(survivors, Math.max(1, host.logTimeMs() - machine.part(kept).jumpsMs))
+  }
+
+  *#finish(builder: RangeBuilder): Task {
+    const change = builder.finish()
+    if (change !== undefined) yield* this.#dependencies.keep(change)
+  }
+
+  *#readRange(range: KeptRange): Task<RawRecord[]> {
+    const leadership = this.#leadership
+    this.#dependencies.read(range.byteLength)
+    return yield* resultOf((resume) => readRange(leadership, range, resume, this.#allocator()))
+  }
+
+  /**
+   * Visits the original records from `from` up to `to`, a few at a time. `visit` can stop the walk by returning the offset
+   * of a record. Returns the offset at which the walk has ended.
+   */
+  *#walk(
+    from: number,
+    to: number,
+    visit: (records: readonly RawRecord[]) => Task<number | undefined>,
+  ): Task<number> {
+    const leadership = this.#leadership
+    const { gaps } = leadership.machine
+    let offset = gaps.after(from)
+    while (offset < to) {
+      for (const batch of yield* this.#readBatches(offset)) {
+        offset = Math.max(offset, batch.baseOffset)
+        if (offset >= to) break
+        const { records } = yield* waitFor<ReadyBatch>((done) => walkBatch(leadership, batch, done))
+        if (records === undefined) {
+          this.obstacle = { offset, reason: 'its batch cannot be decoded' }
+          return offset
+        }
+        const end = Math.min(to, batch.nextOffset)
+        while (offset < end) {
+          const stepEnd = Math.min(end, offset + stepRecords)
+          const stoppedAt = yield* visit(rawRecordsOf(records, batch.appendTimeMs, offset, stepEnd))
+          if (stoppedAt !== undefined) return stoppedAt
+          offset = stepEnd
+          if (offset < end) yield* waitFor((resume) => leadership.runPaced(resume))
+        }
+      }
+      offset = gaps.after(offset)
+    }
+    return to
+  }
+
+  #readBatches(offset: number): Task<StoredBatch[]> {
+    return resultOf((resume) =>
+      readEntries(
+        this.#leadership,
+        offset,
+        readBytes,
+        (error, entries) => {
+          for (const { sizeBytes } of entries) this.#dependencies.read(sizeBytes)
+          resume(error === undefined ? { value: storedBatchesOf(entries, offset) } : { error })
+        },
+        this.#allocator(),
+      ),
+    )
+  }
+
+  /** Returns the allocator for one read. It overwrites the records of the previous read. */
+  #allocator(): (byteLength: number) => Uint8Array {
+    let used = 0
+    return (byteLength) => {
+      if (byteLength < readBytes / 4) return allocate(byteLength)
+      this.#buffer ??= allocate(1.5 * readBytes)
+      if (used + byteLength > this.#buffer.byteLength) return allocate(byteLength)
+      used += byteLength
+      return this.#buffer.subarray(used - byteLength, used)
+    }
+  }
+}

@@ -1,0 +1,67 @@
+// Finds a partition's first offset, its end, or the offset at a time, in the leader's applied state.
+// ../position-service.ts makes such an answer linearizable.
+
+import type { ErrorCode } from '@quorate/protocol'
+import type { OffsetGap } from '@quorate/protocol/private'
+import { kept } from '../parts/kept.ts'
+import { firstThat } from '../tables/first-that.ts'
+import { readRange } from './kept-reads.ts'
+import type { LeaderContext } from './leader-service.ts'
+import { readFailure } from './log-reads.ts'
+
+export type OffsetPosition = 'earliest' | 'latest' | { readonly timeMs: number }
+
+export type OffsetsAnswer =
+  | { readonly offset: number; readonly timestampMs?: number; readonly gaps?: readonly OffsetGap[] }
+  /** The error is also `QUORATE_NOT_LEADER` if Raft could not confirm the read, or if part of the log is damaged. */
+  | { readonly error: ErrorCode }
+
+/**
+ * Resolves `earliest`, `latest` or a time to an offset, according to the applied state. The result is the offset of a
+ * record, or else the position directly after the last one. If a gap ends the log, that is the gap's start: a reader
+ * that stops at `latest` waits for a batch that reaches it, and no batch would reach the gap's end.
+ *
+ * With `includesDeleted`, it searches the original entries, including records that a client or compaction has removed.
+ */
+export function findPosition(
+  leadership: LeaderContext,
+  at: OffsetPosition,
+  done: (answer: OffsetsAnswer) => void,
+  { includesDeleted = false } = {},
+): void {
+  const { host, machine, runLater } = leadership
+  const answerFrom = (offset: number, timestampMs?: number): void => {
+    const { gaps, logStart, readableFrom, nextOffset } = machine
+    // Storage may still have records that are below the log start.
+    const first = gaps.after(Math.max(offset, includesDeleted ? logStart.offset : readableFrom))
+    const position = first < nextOffset ? first : gaps.before(nextOffset)
+    const time = timestampMs === undefined ? {} : { timestampMs }
+    done({ offset: position, ...time, ...gaps.asField() })
+  }
+  const isTimed = typeof at === 'object' && !includesDeleted
+  const { ranges } = machine.part(kept)
+  const range = isTimed
+    ? ranges[firstThat(ranges, (each) => each.lastStoredMs >= at.timeMs)]
+    : undefined
+  if (at === 'earliest') answerFrom(0)
+  else if (at === 'latest') answerFrom(machine.nextOffset)
+  else if (range !== undefined) {
+    readRange(leadership, range, (outcome) => {
+      const found =
+        'value' in outcome && outcome.value.find(({ storedMs }) => storedMs >= at.timeMs)
+      if (found) answerFrom(found.offset, found.storedMs)
+      else if ('error' in outcome && ranges.includes(range)) done({ error: outcome.error.code })
+      else findPosition(leadership, at, done)
+    })
+  } else {
+    host.log.offsetAtTime(at.timeMs, host.applied, (error, found) => {
+      runLater(() => {
+        const offset = machine.gaps.after(found?.offset ?? machine.nextOffset)
+        if (error !== undefined) done({ error: readFailure(error, host) })
+        else if (found === undefined || offset >= machine.nextOffset) answerFrom(offset)
+        else if (offset === found.offset) answerFrom(offset, found.appendTimeMs)
+        else answerFrom(offset, host.log.storedBetween(offset).earliestMs)
+      })
+    })
+  }
+}
