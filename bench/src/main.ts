@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type BackupOptions, backup } from './backup/backup.ts'
+import { compaction } from './compaction.ts'
 import { consoleOverview } from './console.ts'
 import { cost } from './cost/cost.ts'
 import { delay } from './delay/delay.ts'
@@ -29,13 +30,14 @@ import { transactions } from './transactions.ts'
 
 const usage = `npm run bench -- WHAT [options]
   WHAT          peers, kafka, fabric, cost, throughput, latency, transactions, failover, steady, growth, partitions,
-                timers, schedules, delay, security, backup, console, simulation, large-cluster, limit or all
+                timers, schedules, delay, security, backup, compaction, console, simulation, large-cluster, limit or all
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and cost, 1.5 for fabric,
                 1 for growth, and 30 for schedules)
   --rounds N    of throughput, latency, transactions, simulation, cost, console and fabric (default 3),
-                of partitions and growth (default 1), of peers and kafka (default 5), and of backup (default 6)
-  --minutes N   of steady (default 10) and security (default 4)
+                of partitions and growth (default 1), of peers, kafka and compaction (default 5), and of backup (default 6)
+  --minutes N   of steady and compaction (default 10), and security (default 4)
   --records N   of delay and timers (default 1000000), of schedules (default 10000), and of kafka (default 200000)
+  --keys N      of compaction (default 100000)
   --nodes N, --partitions N
                 of large-cluster (default 5 and 1000)
   --partitions N, --connections N, --groups N, --records N
@@ -50,6 +52,7 @@ const usage = `npm run bench -- WHAT [options]
                 cost: any of 200, 1000, load and drain (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
                 console: any of one, many and wide (default all)
+                compaction: any of load and keys (default all)
                 backup: any of load and size (default all)
   --warm-up N   peers, cost and fabric: seconds of the workload that end each warm-up (default 10, 10 and 6)
                 kafka: the least number of seconds for which each system warms up (default 30)
@@ -70,6 +73,7 @@ const flags = {
   partitions: { type: 'string', default: '1000' },
   groups: { type: 'string', default: '100' },
   connections: { type: 'string', default: '500' },
+  keys: { type: 'string', default: '100000' },
   nodes: { type: 'string', default: '5' },
   gib: { type: 'string', default: '10' },
   rate: { type: 'string' },
@@ -124,6 +128,8 @@ async function main(): Promise<number> {
     timers: () => timers(records(1_000_000)),
     schedules: () => schedules(records(10_000), seconds),
     backup: () => backup({ ...options, ...backupOptionsOf(values) }),
+    compaction: () =>
+      compaction({ minutes, rounds, keys: Number(values.keys), parts: values.parts?.split(',') }),
     growth: () => growth({ ...options, ...growthOptionsOf(values) }),
     peers: () => peers({ ...options, ...peersOptionsOf(values, 10) }),
     kafka: () =>
@@ -153,7 +159,7 @@ async function main(): Promise<number> {
 /** Returns a message about the first numeric option whose value is not a positive number. */
 function numberProblem(values: Values): string | undefined {
   const lengths = ['seconds', 'rounds', 'minutes', 'warm-up', 'kills'] as const
-  const sizes = ['records', 'partitions', 'groups', 'connections', 'nodes', 'gib'] as const
+  const sizes = ['records', 'partitions', 'groups', 'connections', 'keys', 'nodes', 'gib'] as const
   const name = [...lengths, ...sizes].find((each) => !(Number(values[each] ?? 1) > 0))
   return name && `--${name} must be a number above 0, but got '${values[name]}'.`
 }
@@ -165,7 +171,8 @@ function runLengthOf(
 ): Record<'seconds' | 'rounds' | 'minutes', number> {
   const givenRounds =
     values.rounds ??
-    ({ partitions: '1', peers: '5', kafka: '5', growth: '1', backup: '6' }[what] || '3')
+    ({ partitions: '1', peers: '5', kafka: '5', compaction: '5', growth: '1', backup: '6' }[what] ||
+      '3')
   const givenSeconds =
     values.seconds ??
     ({ security: '0.2', peers: '2', cost: '2', fabric: '1.5', growth: '1', schedules: '30' }[
