@@ -68,6 +68,7 @@ export const elsewhere: readonly Row[] = [
     lines: /^npx |\| npx /,
     pages: [
       'docs/guides/backlogs.md',
+      'docs/guides/compaction.md',
       'docs/guides/consuming.md',
       'docs/guides/delays.md',
       'docs/guides/rate-limits.md',

@@ -65,6 +65,13 @@ test('a group with a rate limit gets all records of its page', async () => {
   expect([...lines.left]).toEqual([])
 })
 
+test('the program of the page on compaction prints the current value of each key', async () => {
+  const { lines, run } = withPrograms('docs/guides/compaction.md')
+  for (const begin of ['quorate topic create', 'printf', 'echo']) await run(begin)
+  expect(await run('node plans.mjs')).toContain("Map(1) { 'ada' => 'paid' }")
+  expect([...lines.left]).toEqual([])
+})
+
 test('the program of the tracing page prints the four spans of one trace', async () => {
   const { lines, start } = withPrograms('docs/guides/tracing.md')
   const program = start('node parcels.mjs')
