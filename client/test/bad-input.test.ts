@@ -142,6 +142,10 @@ const calls: Readonly<Record<string, Call>> = {
     arguments: [['pattern', 'digits text']],
     options: { schema: 'null', codec: 'null' },
   },
+  withTombstones: {
+    run: method(() => library, 'withTombstones', [library.topic('orders')]),
+    arguments: [['topic', '']],
+  },
   postgresStore: {
     run: method(() => library, 'postgresStore', [{ connect() {} }]),
     arguments: [['pool', '']],
@@ -638,7 +642,7 @@ test('every public function is in the table', () => {
 
 test('a name where a topic is wanted is answered with what to write', async () => {
   const { world, rig } = await setUp()
-  for (const call of ['Client.stream', 'Producer.send']) {
+  for (const call of ['Client.stream', 'Producer.send', 'withTombstones']) {
     const message = await refusal(world, () => calls[call]!.run(rig, ['orders']))
     expect(message).toContain('pass topic("orders")')
   }
