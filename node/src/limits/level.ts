@@ -38,6 +38,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   store the offset below which a client has deleted the records. Record batches may be compressed with snappy or
  *   lz4, and be as large as `maxStoredBatchBytes`. Requests between nodes mirror and administer the offsets of Kafka
  *   groups, and wait for the leaders of a new topic.
+ *   A forwarded `produce` and the reply to `next` may mark a tombstone with the header `q-tombstone`.
  *   Topics can grow: the metadata has the command `grow-topic` and the `growths` of a topic, a partition that is added
  *   to a restored topic begins with a restore entry, and a request between nodes asks how a topic is used.
  *   Kafka transactions add changes to compound entries, rows to the section of holds, a section for the transactional
