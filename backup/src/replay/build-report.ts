@@ -78,10 +78,11 @@ function transactionOf(
 ): ReportedTransaction {
   const { id, isHalf, problem, lacking, having, released, participants } = mismatch
   const named = (key: ShardKey): ReportedPlace => placeOf(metadata, parseShardKey(key))
+  const ordinary = mismatch.isKafka ? 'kafka-transaction' : 'transaction'
   const isMove = participants.some((key) => isLetterTopic(named(key).topic))
   return {
     id,
-    kind: isHalf ? 'half-message' : isMove ? 'dead-letter-move' : 'transaction',
+    kind: isHalf ? 'half-message' : isMove ? 'dead-letter-move' : ordinary,
     problem,
     deadlineMs: deadlineOf(id),
     lacking: lacking.map(named),

@@ -164,6 +164,10 @@ class EvidenceReader {
       const { id, owner, parts } = change
       const before = this.#shares.get(id)
       this.#open(id, owner, (before?.absentParts ?? parts) - 1, isInherited)
+    } else if (change.kind === 'kafka-hold' || change.kind === 'kafka-empty') {
+      // No log says how many batches the share of a Kafka transaction has, so none counts as absent.
+      this.#open(change.id, change.home, 0, isInherited)
+      if (change.kind === 'kafka-empty') this.#decide(change.id, true)
     } else if (change.kind === 'decide') this.#decide(change.id, change.commits)
     else if (change.kind === 'commit') this.committed(change.id, change.others, isInherited)
     else if (change.kind === 'finish') this.#finish(change.id)

@@ -6,6 +6,7 @@
 // Further passes collect the evidence (see evidence.ts) for the remaining buckets, a bounded amount at a time, and
 // mismatch.ts judges it. A consistent backup needs only the first pass.
 
+import { kafkaTopicOf } from '@quorate/node/metadata/kafka-groups'
 import type { MetadataMachine } from '@quorate/node/metadata/machine'
 import type { PartitionMachine } from '@quorate/node/partition/machine/machine'
 import { commits } from '@quorate/node/partition/parts/commits'
@@ -78,6 +79,7 @@ export function matchTransactions(
 class Matcher implements Partitions {
   readonly starts: ReadonlyMap<ShardKey, LogStartView>
   readonly metadataIndex: number
+  readonly kafkaCoordinator: ShardKey | undefined
   readonly #source: ReplaySource
   readonly #metadata: MetadataMachine
   /** The logs that have any evidence. */
@@ -90,7 +92,7 @@ class Matcher implements Partitions {
   readonly #halfDeadlines: Float64Array
   /**
    * The buckets that must be judged even if their checksum is zero. They have a share that lacks a batch, or one that
-   * is undecided although its coordinator may have finished.
+   * is undecided although its coordinator may have finished, or an undecided share of a committed Kafka transaction.
    */
   readonly #doubted = new Set<number>()
   /** The topics to which each producer group has sent half messages. */
@@ -103,6 +105,8 @@ class Matcher implements Partitions {
     const views = partitionsOf(source, metadata).map((each) => new LogStartView(source, each))
     this.starts = new Map(views.map((view) => [view.key, view]))
     this.metadataIndex = metadata.applied.index
+    const kafkaTopic = kafkaTopicOf(metadata.state)
+    this.kafkaCoordinator = kafkaTopic && shardKey({ topicId: kafkaTopic.id, partition: 0 })
     this.#source = source
     this.#metadata = metadata
     const wanted = Math.ceil(sizeOf(source.manifest.shards) / bytesPerBucket)
@@ -124,7 +128,9 @@ class Matcher implements Partitions {
       this.#lastTimes.set(view.key, lastMs)
     }
     for (const [share, coordinator] of open) {
-      if (unfinished.has(share.id)) this.#countShare(share, coordinator)
+      if (unfinished.has(share.id) && coordinator === this.kafkaCoordinator)
+        this.#doubted.add(this.#bucketOf(share.id))
+      else if (unfinished.has(share.id)) this.#countShare(share, coordinator)
       else if (isCommitGone(this, coordinator, share.id))
         this.#doubted.add(this.#bucketOf(share.id))
     }

@@ -16,6 +16,7 @@ import type { TransactionProblem } from './report.ts'
 export interface TransactionMismatch {
   readonly id: string
   readonly isHalf: boolean
+  readonly isKafka: boolean
   readonly problem: TransactionProblem
   /** The partitions that lack their part, or may lack it. */
   readonly lacking: readonly ShardKey[]
@@ -33,6 +34,8 @@ export interface Partitions {
   readonly starts: ReadonlyMap<ShardKey, LogStartView>
   /** The last index of the metadata log. A topic with a higher id was created in history that is lost. */
   readonly metadataIndex: number
+  /** The partition of `$kafka`, which coordinates all Kafka transactions and no others. */
+  readonly kafkaCoordinator: ShardKey | undefined
   /** Returns the partitions to which the producer group may have sent a half message that their log lacks. */
   mayLackHalf(producerGroup: string, deadlineMs: number): ShardKey[]
 }
@@ -72,9 +75,11 @@ export function mismatchOf(
   if (verdict === undefined) return undefined
   const participants = [...new Set([...(commit?.others ?? []), ...placesOf(shares)])]
   const known = [...(commit === undefined ? [] : [commit.at]), ...placesOf(shares)]
-  const having = known.filter((key) => !verdict.lacking.includes(key))
+  // A participant logs an empty share again if the coordinator repeats a commit that it has forgotten.
+  const having = [...new Set(known)].filter((key) => !verdict.lacking.includes(key))
   const released = evidence.filter((each) => each.kind === 'released')
-  return { id, isHalf, isOfCut: false, ...verdict, having, released, participants }
+  const isKafka = owner === partitions.kafkaCoordinator
+  return { id, isHalf, isKafka, isOfCut: false, ...verdict, having, released, participants }
 }
 
 type Verdict = Pick<TransactionMismatch, 'problem' | 'lacking'> & { readonly isOfCut?: boolean }
@@ -97,9 +102,15 @@ function judgeTransaction(
   const absent = (commit?.others ?? []).filter(
     (key) => !shares.some(({ at }) => at === key) && !isShareGone(partitions, key, id),
   )
-  const lacking = [...absent, ...placesOf(shares.filter(isBroken))]
+  const isKafka = coordinator === partitions.kafkaCoordinator
+  const broken = placesOf(shares.filter(isBroken))
+  const lacking = [...absent, ...broken, ...(isKafka ? open : [])]
   if (commit === undefined && !isCommitGone(partitions, coordinator, id))
     return { problem: 'repeated', lacking: [coordinator, ...lacking], isOfCut: true }
+  // The share of a Kafka transaction is known to be whole only once it is decided. It may have any number of batches,
+  // even none. A consistent backup has all of them, and its coordinator goes on notifying the participants.
+  if (isKafka && lacking.length > 0 && broken.length === 0)
+    return { problem: 'unconfirmed', lacking, isOfCut: commit?.isFinished !== false }
   // A share that a client has rolled back is torn in the cluster too, and says nothing about the backup.
   const isOfCut = absent.length > 0 || shares.some(({ absentParts }) => absentParts > 0)
   if (lacking.length > 0) return { problem: 'torn', lacking, isOfCut }

@@ -47,8 +47,8 @@ export type TransactionProblem = 'torn' | 'repeated' | 'undecided' | 'unconfirme
 
 export interface ReportedTransaction {
   readonly id: string
-  /** A `transaction` is one of a producer, a `message.send` with its acknowledgement, or a forward. */
-  readonly kind: 'transaction' | 'dead-letter-move' | 'half-message'
+  /** A `transaction` is one of a native producer, a `message.send` with its acknowledgement, or a forward. */
+  readonly kind: 'transaction' | 'kafka-transaction' | 'dead-letter-move' | 'half-message'
   readonly problem: TransactionProblem
   /** The transaction was begun shortly before this time. */
   readonly deadlineMs: number

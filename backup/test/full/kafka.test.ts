@@ -1,13 +1,19 @@
-// Backups, salvage and restores keep the committed offsets of Kafka groups, and the cursors that mirror them.
+// Backups, salvage and restores keep the committed offsets of Kafka groups, and the cursors that mirror them. They
+// keep each Kafka transaction whole, or report it.
 
 import { summaryOf } from '@quorate/cli/backup/list'
 import { kafkaErrors } from '@quorate/node/api/kafka-errors'
 import { expect, test } from 'vitest'
 import { MixedRig } from '../../../node/test/kafka/mixed-rig.ts'
-import { backupIds } from '../../src/files/reader.ts'
+import { Brokers, TestProducer } from '../../../node/test/kafka/transactions-rig.ts'
+import { TestCluster } from '../../../node/test/node/cluster.ts'
+import { backupIds, openBackup } from '../../src/files/reader.ts'
+import { matchTransactions } from '../../src/replay/matching.ts'
+import { replayMetadata } from '../../src/replay/replay.ts'
+import { reportIn } from '../../src/replay/report.ts'
 import { verifyBackup } from '../../src/replay/verify.ts'
 import { verified } from '../online-rig.ts'
-import { restore, salvageAll } from '../restore-rig.ts'
+import { recordsOf, restore, salvageAll } from '../restore-rig.ts'
 import { takeBackup } from '../take-backup.ts'
 
 test('a restore brings back the committed offsets but not the members, and lag never includes the gap', () => {
@@ -69,4 +75,62 @@ test('a salvaged node keeps the offsets, and $kafka gets three replicas in a lar
   cluster.crash(rig.coordinator())
   cluster.pass(2000)
   expect(rig.committed('g')).toEqual([4, 5])
+})
+
+test('a restore keeps committed Kafka transactions, aborts open ones, and forgets all transactional ids', () => {
+  const { cluster } = new MixedRig()
+  cluster.client('n1').create('out', { partitions: 2 })
+  const brokers = new Brokers(cluster)
+  const producer = TestProducer.started(brokers, 'payments', 5000)
+  producer.add(1)
+  producer.send(0, 'committed')
+  producer.offset(1)
+  producer.end('commit')
+  producer.send(0, 'open')
+  producer.offset(2)
+  const { backup } = takeBackup(cluster)
+  expect(verifyBackup(backup, backup.manifest.id).problems).toEqual([])
+  expect(producer.end('commit')).toBe('NONE')
+
+  restore(cluster, backup, 1)
+  producer.control = brokers.coordinator()
+  expect(producer.end('commit')).toBe('INVALID_PRODUCER_ID_MAPPING')
+  expect(brokers.committed()).toBe(1)
+  const { producerId } = producer.identity
+  expect(producer.init()).toBe('NONE')
+  expect(producer.identity.producerId).toBeGreaterThan(producerId)
+  producer.send(0, 'new')
+  producer.end('commit')
+  cluster.pass(5000)
+  expect(recordsOf(cluster, 'out').map(({ value }) => value)).toEqual(['committed', 'new'])
+  expect(brokers.undecided()).toBe(0)
+})
+
+test('a Kafka transaction whose share is undecided is whole in a consistent backup, and doubted in a salvaged one', () => {
+  const cluster = TestCluster.ready('kafka-salvage', 3, { kafka: true })
+  cluster.client('n1').create('out', { partitions: 3, replicas: 1 })
+  const brokers = new Brokers(cluster)
+  const producer = TestProducer.started(brokers)
+  const partition = [0, 1, 2].find(
+    (each) => brokers.leaderNode(each) !== brokers.coordinatorNode(),
+  )!
+  producer.send(partition, 'a')
+  producer.offset(1)
+  cluster.crash(brokers.leaderNode(partition))
+  expect(producer.end('commit')).toBe('NONE')
+  const folder = salvageAll(cluster)
+  const backup = openBackup(folder, backupIds(folder).at(-1)!)
+  expect(reportIn(backup.manifest)!.transactions).toMatchObject([
+    {
+      kind: 'kafka-transaction',
+      problem: 'unconfirmed',
+      lacking: [{ topic: 'out', partition }],
+      having: [{ topic: '$kafka' }],
+    },
+  ])
+  const options = { isConsistent: true, mismatchesMax: 10 }
+  expect(matchTransactions(backup, replayMetadata(backup), options).mismatches).toEqual([])
+  restore(cluster, folder, 1)
+  expect(recordsOf(cluster, 'out', partition)).toMatchObject([{ value: 'a' }])
+  expect(brokers.committed()).toBe(1)
 })

@@ -149,6 +149,7 @@ function transactionLines(report: SalvageReport): string[] {
 
 const kindNames: Readonly<Record<ReportedTransaction['kind'], string>> = {
   transaction: 'transaction',
+  'kafka-transaction': 'Kafka transaction',
   'dead-letter-move': 'move of dead letters',
   'half-message': 'half message',
 }
@@ -160,6 +161,8 @@ function problemText({ kind, problem, lacking, having }: ReportedTransaction): s
     case 'torn':
       return `was committed, but its records for ${lacks} are lost`
     case 'repeated': {
+      if (kind === 'kafka-transaction')
+        return `has its records in ${has || 'no partition'}, but its commit and its offsets are lost, so its input is processed again`
       const effect = isMove
         ? 'the group may receive these records again'
         : 'any records for that partition are lost, and a message that it acknowledged is delivered again'
@@ -168,6 +171,7 @@ function problemText({ kind, problem, lacking, having }: ReportedTransaction): s
     case 'undecided':
       return `was committed in ${has}, but is undecided in ${lacks}; if no producer commits it after the restore, use quorate txn commit`
     case 'unconfirmed':
+      if (kind === 'kafka-transaction') return `may have lost committed records for ${lacks}`
       return kind === 'half-message'
         ? `may have had records for ${lacks}, which would be lost`
         : `will be aborted in ${lacks}, although it may have been committed`

@@ -117,7 +117,11 @@ class Survey {
       },
       entry: (entry) => {
         for (const change of changesIn(entry))
-          if (change.kind === 'commit' || (change.kind === 'decide' && change.commits))
+          if (
+            change.kind === 'commit' ||
+            change.kind === 'kafka-empty' ||
+            (change.kind === 'decide' && change.commits)
+          )
             found(change.id)
       },
     })
