@@ -7,7 +7,7 @@ import { shardKey } from '@quorate/node/storage/log/log-entry'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import type { PolledRecord } from '../../simulator/history/event.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
-import type { PlanKafka } from '../../simulator/plan/plan-kafka.ts'
+import { type PlanKafka, transactionTopic } from '../../simulator/plan/plan-kafka.ts'
 import type { BackupImage } from '../checkers/backup-image.ts'
 import type { Observed, ObservedRestore } from '../checkers/restore-rules.ts'
 import {
@@ -19,6 +19,7 @@ import {
 } from '../clients/kafka/client.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
 import { KafkaTraffic } from '../workloads/kafka-traffic.ts'
+import { KafkaTransactionTraffic } from '../workloads/kafka-transaction-traffic.ts'
 import type { TrackedSend, Workload } from '../workloads/workload.ts'
 
 interface Fetched {
@@ -37,6 +38,9 @@ export class KafkaRun {
   readonly #stage: KafkaStage
   readonly #workload: Workload
   readonly #traffic: KafkaTraffic
+  readonly #transactions: KafkaTransactionTraffic | undefined
+  /** Commits new transactions in the latest restored cluster, if its backup has their topic. */
+  #transactRestored: (() => void) | undefined
   /** What the clients have fetched from the latest restored cluster. */
   #fetched: Fetched[] = []
   /** The time by which all delayed requests have been sent. */
@@ -49,6 +53,9 @@ export class KafkaRun {
     this.#stage = { cluster, plan, count, recorder: intoHistory(cluster, workload), isCalm: false }
     this.#workload = workload
     this.#traffic = new KafkaTraffic(this.#stage, workload.reader)
+    this.#transactions =
+      plan.transactions &&
+      new KafkaTransactionTraffic(this.#stage, plan.transactions, workload.reader)
   }
 
   /** Adds the clients' user if the plan has users, and waits until the door serves. Returns false if that fails. */
@@ -56,14 +63,16 @@ export class KafkaRun {
     const { cluster } = this.#stage
     if (cluster.plan.users !== undefined && !this.#addUser()) return false
     this.#traffic.awaitLeaders()
-    return !cluster.violated
+    return !cluster.violated && (this.#transactions?.createTopic() ?? true)
   }
 
   start(): void {
     const { clients, restartListeners } = this.#workload
-    for (const native of clients) this.#traffic.startIn(native, clients)
-    restartListeners.push((native) => this.#traffic.startIn(native, clients))
-    this.#traffic.startAudit()
+    for (const traffic of [this.#traffic, this.#transactions]) {
+      for (const native of clients) traffic?.startIn(native, clients)
+      restartListeners.push((native) => traffic?.startIn(native, clients))
+      traffic?.startAudit()
+    }
   }
 
   stop(): void {
@@ -84,6 +93,7 @@ export class KafkaRun {
       cluster.waitUntil(() => false, Math.max(0, this.#quietAtMs - cluster.simulation.nowMs))
     this.#traffic.awaitGroups(finalLag)
     this.#traffic.suspend()
+    this.#transactions?.finish(unblock)
     return !cluster.violated
   }
 
@@ -101,20 +111,29 @@ export class KafkaRun {
     }
     const native = new SimulatedClient('kafka', cluster)
     native.connect()
-    this.#traffic.moveTo({ ...this.#stage, cluster, recorder }, native)
+    const stage = { ...this.#stage, cluster, recorder }
+    this.#traffic.moveTo(stage, native)
     for (const { machine } of before.partitions.values()) {
       for (const { group, committed } of machine.part(kafkaGroups).offsets()) {
-        const { ledger } = this.#traffic.groups.find(({ name }) => name === group)!
-        ledger.restored(committed.partition, committed)
+        // The groups of transactional producers have no members, and `checkRestored` judges their offsets.
+        this.#traffic.groups
+          .find(({ name }) => name === group)
+          ?.ledger.restored(committed.partition, committed)
         this.#stage.count('restored offsets')
       }
     }
+    this.#transactions?.resume(stage, native)
+    const hasTopic = before.metadata.topicByName(transactionTopic.name) !== undefined
+    this.#transactRestored = hasTopic
+      ? () => this.#transactions?.finishRestored(stage, native)
+      : undefined
     this.#traffic.resume()
     this.#traffic.awaitReaders()
     this.#traffic.sendLast()
   }
 
   finishRestored(): void {
+    this.#transactRestored?.()
     this.#traffic.awaitReaders()
     this.#traffic.awaitGroups(0)
     this.#traffic.suspend()
@@ -123,7 +142,7 @@ export class KafkaRun {
   /** Checks that each Fetch at the restored cluster has returned exactly the records that follow its position. */
   checkRestored({ before, committed }: Pick<ObservedRestore, 'before' | 'committed'>): string[] {
     const topicId = this.#stage.cluster.topic!.id
-    return this.#fetched.flatMap(({ client, from, records }) => {
+    const misread = this.#fetched.flatMap(({ client, from, records }) => {
       const { partition, offset: first } = records[0]!
       const key = shardKey({ topicId, partition })
       const { records: restored, machine } = before.partitions.get(key)!
@@ -139,6 +158,7 @@ export class KafkaRun {
         ? `${client} fetches from ${from} and gets the unexpected record ${partition}@${wrong.offset}`
         : []
     })
+    return [...misread, ...(this.#transactions?.checkRestored({ before, committed }) ?? [])]
   }
 
   #addUser(): boolean {
@@ -147,6 +167,8 @@ export class KafkaRun {
       { right: 'consume', on: topicName },
       { right: 'group', on: 'kafka*' },
     ]
+    for (const right of this.#transactions ? ['produce', 'consume', 'transactional-id'] : [])
+      grant.push({ right, on: 'kafka-*' })
     const { name, token } = kafkaUser
     const body = { name, create: true, grant, credential: tokenVerifier(token) }
     const options = { deadlineMs: addUserMs, repeatable: true }

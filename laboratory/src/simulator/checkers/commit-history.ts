@@ -137,6 +137,9 @@ export function factsOf(entry: LogEntry): EntryFacts {
     if (change.kind === 'commit') return { ...change, others: change.others.map(shardKey) }
     if (change.kind === 'decide')
       return { id: change.id, kind: change.commits ? 'commits' : 'drops' }
+    if (change.kind === 'kafka-hold')
+      return { id: change.id, kind: 'hold', coordinator: shardKey(change.home) }
+    if (change.kind === 'kafka-empty') return { id: change.id, kind: 'commits' }
     if (change.kind !== 'hold') return []
     const { id, kind, owner } = change
     return { id, kind, coordinator: 'topicId' in owner ? shardKey(owner) : undefined }

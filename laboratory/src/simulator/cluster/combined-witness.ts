@@ -147,6 +147,7 @@ export class CombinedWitness {
         return (request) => handler(this.#seenThrough(request))
       },
       applied: (shard, entry) => {
+        if (this.#cluster.kafka.hasKafkaTransactions(shard)) return
         const log = this.logs.get(shardKey(shard)) ?? this.#newLog(shard)
         if (log !== undefined && entry.index > log.index) this.#committed(log, entry)
       },

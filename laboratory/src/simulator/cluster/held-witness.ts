@@ -81,7 +81,7 @@ export class HeldWitness {
       },
       applied: (shard, entry) => {
         terms.set(shardKey(shard), entry.term)
-        this.ledger.applied(shard, entry)
+        if (!this.#cluster.kafka.hasKafkaTransactions(shard)) this.ledger.applied(shard, entry)
       },
     }
   }
@@ -103,6 +103,7 @@ export class HeldWitness {
     const { topicId, partition, operations } = decodeTransactRequest(request.payload)
     const shard = { topicId: topicIndexOf(topicId), partition }
     if (shard.topicId === this.#cluster.timers.topicId) return
+    if (this.#cluster.kafka.hasKafkaTransactions(shard)) return
     for (const [at, result] of decodeTransactReply(joinChunks(reply.payload)).results.entries()) {
       if (typeof result === 'string') this.ledger.answered(shard, operations[at]!, result)
     }

@@ -1,11 +1,16 @@
 // Reads the ids of Kafka groups from the metadata of the simulated nodes. The checkers of native groups need
-// these ids, so that they can ignore the cursors that mirror committed offsets.
+// these ids, so that they can ignore the cursors that mirror committed offsets. It also passes the committed entries
+// on to the checker of Kafka transactions.
 import type { Witness } from '@quorate/node/assembly/node-environment'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
 import { kafkaTopicOf } from '@quorate/node/metadata/kafka-groups'
-import { shardKey } from '@quorate/node/storage/log/log-entry'
+import { type LogEntry, type ShardId, shardKey } from '@quorate/node/storage/log/log-entry'
 
 export class KafkaWitness {
+  /** The id of the transactional producers' topic, once it exists. */
+  transactionTopicId: number | undefined
+  /** If set, it is called whenever any node applies an entry. */
+  onApplied: ((shard: ShardId, entry: LogEntry) => void) | undefined
   /** The context of each node's latest process. */
   readonly #nodes = new Map<string, NodeContext>()
   readonly #groupIds = new Set<number>()
@@ -20,7 +25,10 @@ export class KafkaWitness {
         this.#nodes.set(node, context)
         return other?.serving(context, handler) ?? handler
       },
-      applied: (shard, entry) => other?.applied(shard, entry),
+      applied: (shard, entry) => {
+        this.onApplied?.(shard, entry)
+        other?.applied(shard, entry)
+      },
     }
   }
 
@@ -35,6 +43,12 @@ export class KafkaWitness {
       const topic = kafkaTopicOf(context.metadata().state)
       return topic !== undefined && shardKey({ topicId: topic.id, partition: 0 }) === key
     })
+  }
+
+  /** Returns true if all transactions of this shard are Kafka's, so that the checkers of native ones must ignore it. */
+  hasKafkaTransactions(shard: ShardId): boolean {
+    if (this.transactionTopicId === undefined) return false
+    return shard.topicId === this.transactionTopicId || this.isCoordinatorShard(shardKey(shard))
   }
 
   #learnGroups(): void {

@@ -4,6 +4,26 @@ import { type Shape, s } from '@quorate/protocol/private'
 
 const clients = s.between(0, 10)
 
+/** The topic that transactional producers write to. No other client uses it. */
+export const transactionTopic = { name: 'kafka-transactions', partitions: 2 }
+
+const transactionFields = {
+  /** The number of transactional ids. Each has one producer. */
+  ids: s.between(1, 10),
+  /** The number of further producers, which take these ids over in turn, and so fence their owners. */
+  rivals: clients,
+  /** The average pause between two transactions of a producer. */
+  everyMs: s.between(1, 60_000),
+  /** The producers' `transaction.timeout.ms`. */
+  timeoutMs: s.between(100, 300_000),
+  /** How many of every 1,000 transactions are aborted by their producer. */
+  abortPerMille: s.between(0, 1_000),
+  /** How many of every 1,000 transactions pause for about as long as their timeout. */
+  stallPerMille: s.between(0, 1_000),
+}
+
+export interface PlanKafkaTransactions extends Shape<typeof transactionFields> {}
+
 export const kafkaFields = {
   /** The number of producers of each style. clients/kafka/producer.ts describes the styles. */
   strictProducers: clients,
@@ -29,6 +49,8 @@ export const kafkaFields = {
   restartPerMille: s.between(0, 1_000),
   /** How many of every 1,000 requests are delayed. They arrive even if their client has given up by then. */
   latePerMille: s.between(0, 1_000),
+  /** Transactional producers. Defaults to none. */
+  transactions: s.optional(s.closed(s.object<PlanKafkaTransactions>(transactionFields))),
 }
 
 export interface PlanKafka extends Shape<typeof kafkaFields> {}

@@ -81,6 +81,7 @@ export class SimulatedKafkaClient {
   readonly partitions: readonly number[]
   /** The topic's UUID. It is known once `leaders` has returned a leader. */
   topicId: string | undefined
+  readonly #topic: string
   readonly #network: ByteNetwork
   readonly #timers: TaskHost
   /**
@@ -96,11 +97,13 @@ export class SimulatedKafkaClient {
     name: string,
     stage: KafkaStage,
     { host, network }: { readonly host: SimulatedHost; readonly network: ByteNetwork },
+    topic: string = topicName,
   ) {
     this.name = name
     this.stage = stage
     this.host = host
     this.partitions = [...Array(stage.cluster.plan.workload.partitions).keys()]
+    this.#topic = topic
     this.#network = network
     this.#timers = {
       monotonicMs: () => host.monotonicMs(),
@@ -133,10 +136,11 @@ export class SimulatedKafkaClient {
     api: Api,
     body: SentKafkaRequest<Api>,
     waitMs = 0,
+    versionMin: number | undefined = versionsMin[api],
   ): Task<ResponseTo<Api>> {
     const { plan, isCalm, cluster } = this.stage
     const { versions } = messages[api]
-    const min = versionsMin[api] ?? versions.min
+    const min = versionMin ?? versions.min
     const version = min + this.draw('version', versions.max - min + 1)
     const isLate = !isCalm && this.draw('late', 1_000) < plan.latePerMille
     const delayMs = isLate ? lateDelaysMs[this.draw('delay', lateDelaysMs.length)]! : 0
@@ -200,7 +204,9 @@ export class SimulatedKafkaClient {
   *leaders(): Task<ReadonlyMap<string, readonly number[]>> {
     if (this.host.monotonicMs() < this.#refreshAtMs) return this.#leaders
     const connection = yield* this.connect(this.#anyNode())
-    const response = yield* this.request(connection, 'Metadata', { topics: [{ name: topicName }] })
+    const response = yield* this.request(connection, 'Metadata', {
+      topics: [{ name: this.#topic }],
+    })
     const topic = response?.topics[0]
     const status = this.status('Metadata', topic?.errorCode, ['LEADER_NOT_AVAILABLE'])
     if (response === undefined || topic === undefined || status !== 'NONE') return this.#leaders
