@@ -1,4 +1,4 @@
-// Tests Kafka transactions through the Kafka door of a simulated node.
+// Tests Kafka transactions through the Kafka door of a simulated node. Guarantees 84, 85 and 86.
 
 import { readBatchHeader, validateBatch } from '@quorate/protocol'
 import { describe, expect, onTestFinished, test } from 'vitest'
