@@ -198,7 +198,7 @@ export type HeldChange =
   | { readonly kind: 'kafka-empty'; readonly id: string; readonly home: PartitionName }
 
 /** Counts the batches that a Kafka transaction has sent to one partition. They are numbered from 0. */
-export interface KafkaShare {
+export interface KafkaHoldCounts {
   /** The index of the log entry that held the first batch. */
   readonly firstIndex: number
   readonly batches: number
@@ -230,7 +230,7 @@ export interface Hold {
   readonly restored: boolean
   readonly checks: Checks
   /** Set for a Kafka transaction. It can have many batches, so each has a row of its own, and `places` is empty. */
-  readonly kafka?: KafkaShare
+  readonly kafka?: KafkaHoldCounts
 }
 
 /**

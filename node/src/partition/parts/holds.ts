@@ -31,7 +31,7 @@ import {
   type HeldName,
   type Hold,
   isCopyOf,
-  type KafkaShare,
+  type KafkaHoldCounts,
   placeOf,
   weightOf,
 } from './held-change.ts'
@@ -93,7 +93,7 @@ function readFromFlags(
   }
 }
 
-function readKafkaShare(fields: FieldReader): KafkaShare {
+function readKafkaShare(fields: FieldReader): KafkaHoldCounts {
   return {
     firstIndex: fields.uint64(),
     batches: fields.uint32(),

@@ -51,8 +51,7 @@ export interface TransactionContents {
 
 export type TransactionalIdChange = {
   readonly name: string
-} & /** Creates the row or replaces it. It has no open transaction afterwards. */
-(
+} /** Creates the row or replaces it. It has no open transaction afterwards. */ & (
   | { readonly kind: 'set'; readonly state: TransactionalIdState }
   /** Opens a transaction or adds to the open one. The partitions must be new, and an offset replaces an earlier one. */
   | { readonly kind: 'add'; readonly contents: TransactionContents }
