@@ -267,7 +267,7 @@ export const operations = {
     servedBy: 'any',
   }),
   alter: operation({
-    meaning: 'Changes the options of a topic.',
+    meaning: 'Changes the options of a topic, or adds partitions to it.',
     names: ['topic'],
     request: topics.alterRequest,
     reply: topics.topicSummary,

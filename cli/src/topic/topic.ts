@@ -79,7 +79,6 @@ export function define(topic: CliCommand): void {
       'do not ask for confirmation of a change that deletes data or replicas, or adds partitions',
     )
     .example('quorate topic alter orders --retention 30d')
-    .example('quorate topic alter orders --partitions 12')
     .action(runAlter)
   topic
     .command('ls')

@@ -3,6 +3,7 @@ import { inFile, type Mutant } from './mutant.ts'
 
 const inReader = inFile('client/src/core/reader/reader.ts')
 const inRouting = inFile('client/src/core/cluster/routing.ts')
+const inRates = inFile('node/src/partition/rate/node-rates.ts')
 const inSupervisor = inFile('node/src/assembly/partition-supervisor.ts')
 
 const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
@@ -23,6 +24,12 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a timer that is set after partitions were added can be neither replaced nor cancelled',
     patches: [inRouting('isTimer ? 0 : -1', '-1')],
     says: /<t\d+>|timer-\d+|schedule/,
+  },
+  {
+    name: 'growth-partition-owns-slots',
+    harm: 'a group exceeds its rate limit after partitions were added',
+    patches: [inRates('firstPartitionCount(topic)', 'topic.partitions.length')],
+    says: /the group of the growing topic exceeds its rate/,
   },
   {
     name: 'growth-without-gap',

@@ -274,7 +274,9 @@ function growTopic(
   const added = request.partitions - (topic?.partitions.length ?? 0)
   if (topic === undefined || added <= 0 || growthRefusal(state, topic, request.partitions))
     return { ...request, placement: [] }
-  return { ...request, placement: newPlacement(state, added, wantedReplicas(topic), isUp) }
+  const existing = topic.partitions.map(({ replicas }) => replicas.map(({ nodeId }) => nodeId))
+  const placement = newPlacement(state, added, wantedReplicas(topic), isUp, existing)
+  return { ...request, placement }
 }
 
 /** Chooses the nodes and the replica ids of new partitions. The cluster must have at least `replicas` nodes. */
@@ -283,12 +285,14 @@ function newPlacement(
   partitions: number,
   replicas: number,
   isUp: (nodeId: string) => boolean,
+  existing: readonly string[][] = [],
 ): CreateTopic['placement'] {
   const all = stayingNodes(state)
   const up = all.filter(isUp)
   const placed = placeReplicas({
     nodes: up.length >= replicas ? up : all,
     load: loadByNode(state),
+    existing,
     partitions,
     replicas,
     topology: new Topology(state.nodes.values()),

@@ -1,7 +1,7 @@
-// Decides where the replicas of a new topic go. Each partition is spread over the zones and machines, if the cluster
+// Decides where the replicas of new partitions go. Each partition is spread over the zones and machines, if the cluster
 // has zones. As far as that allows, the topic's replicas and preferred leaders are spread over the nodes so that their
 // counts differ by at most one. Any remainder goes to the nodes with the lowest load from all topics. The function is
-// pure and deterministic. The metadata leader calls it once and puts the result into the `create-topic` command.
+// pure and deterministic. The metadata leader calls it once and puts the result into its command.
 import { SwapGraph } from './swap-graph.ts'
 import type { Topology } from './topology.ts'
 
@@ -16,6 +16,9 @@ export interface PlacementInput {
   readonly nodes: readonly string[]
   /** The load from all existing topics. A node that is not in the map has none. */
   readonly load: ReadonlyMap<string, NodeLoad>
+  /** The nodes of each partition that the topic has already, with the preferred leader first. By default there are none. */
+  readonly existing?: readonly (readonly string[])[]
+  /** The number of partitions to place. */
   readonly partitions: number
   readonly replicas: number
   /** The zones and machines of the nodes. By default, there are no zones. */
@@ -30,7 +33,7 @@ interface Candidate {
    */
   totalReplicas: number
   totalLeaders: number
-  /** `replicas` and `leaders` count the node's replicas and preferred leaders in the new topic only. */
+  /** `replicas` and `leaders` count the node's replicas and preferred leaders in this topic only. */
   replicas: number
   leaders: number
 }
@@ -83,13 +86,13 @@ function chooseSets(input: PlacementInput, candidates: readonly Candidate[]): Ca
   return sets.map((nodes) => nodes.map((nodeId) => byId.get(nodeId)!))
 }
 
-function candidatesOf({ nodes, load }: PlacementInput): Candidate[] {
+function candidatesOf({ nodes, load, existing = [] }: PlacementInput): Candidate[] {
   return [...new Set(nodes)].sort().map((nodeId) => ({
     nodeId,
     totalReplicas: load.get(nodeId)?.replicas ?? 0,
     totalLeaders: load.get(nodeId)?.leaders ?? 0,
-    replicas: 0,
-    leaders: 0,
+    replicas: existing.filter((set) => set.includes(nodeId)).length,
+    leaders: existing.filter(([leader]) => leader === nodeId).length,
   }))
 }
 

@@ -41,8 +41,14 @@ type Unchecked =
   | `park-${string}`
 /** The requests whose field names are checked for misspellings. */
 type JsonRequests = {
-  [Each in Exclude<Verb, Unchecked | 'alter'>]: Omit<RequestOf<Each>, 'reversible'>
-} & { alter: Omit<RequestOf<'alter'>, 'partitions'> }
+  [Each in Exclude<Verb, Unchecked | 'alter' | 'route'>]: Omit<
+    RequestOf<Each>,
+    'reversible' | 'withCounts'
+  >
+} & {
+  alter: Omit<RequestOf<'alter'>, 'partitions' | 'force'>
+  route: Omit<RequestOf<'route'>, 'partition'>
+}
 
 const spelled = (schema: JsonSchema) =>
   Object.entries(schema.properties!).filter(([, field]) => field.checkSpelling !== false)
@@ -540,8 +546,10 @@ describe('a record produced with an odd header', () => {
     const block = `NATS/1.0\r\n${lines}${lines === '' ? '' : '\r\n'}\r\n`
     const decoded = decodeHeaders(Buffer.from(block, 'latin1'))
     const request = new TestRequest('produce', 'orders', {}, { decoded })
-    const found =
-      refusalOf(context, request) ?? request.replies.map(() => request.json.error.message)
+    const refusal = refusalOf(context, request)
+    // The node refuses an unknown partition only after a linearizable read, because it may just have been added.
+    for (const read of context.reads.splice(0)) read({ value: 0 })
+    const found = refusal ?? request.replies.map(() => request.json.error.message)
     if (typeof result === 'string') {
       expect(String(found)).toContain(result)
       expect(inboxes.flat()).toEqual([])

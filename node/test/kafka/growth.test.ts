@@ -22,6 +22,7 @@ test('CreatePartitions adds partitions that have leaders, and names the cause of
   expect(refused.errorMessage).toMatch(/in order.*quorate topic alter fresh --partitions 4$/)
 })
 
+// Guarantee 87.
 test('a Kafka group starts at offset 0 in a partition that is added after its first commit', () => {
   const rig = new MixedRig()
   const offsetsOf = (groupId: string): number[] => {
@@ -43,6 +44,7 @@ test('a Kafka group starts at offset 0 in a partition that is added after its fi
   expect(rig.describe('before').lag).toBe(1)
 })
 
+// Guarantee 89.
 test('a client that announces no feature level blocks a growth while it is connected, and is refused after it', () => {
   const { cluster, topicId } = new MixedRig()
   const [older, admin] = [cluster.client('n1'), cluster.client('n1')]

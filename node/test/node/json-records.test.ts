@@ -109,7 +109,12 @@ describe('read', () => {
   })
 
   test('has a cursor below 6 KiB for 1,024 partitions of very different lengths', () => {
-    const scope = { topicId: 2 ** 52 - 1, backwards: false, partitions: range(1024) }
+    const scope = {
+      topicId: 2 ** 52 - 1,
+      backwards: false,
+      hasGrown: false,
+      partitions: range(1024),
+    }
     const positions = range(1024).map((at) => 2 ** 45 + (at % 2) * 130_000_000)
     const cursor = encodeCursor(scope, positions)
     expect(cursor).toMatch(/^[\w-]{1,6143}$/)

@@ -322,6 +322,17 @@ test('tombstones are produced by key, and survive a copy through JSON lines', as
   expect(stderr).toContain('--tombstone and --key cannot be combined')
 })
 
+test('adding partitions says that keys move, and asks first', async () => {
+  await quorate('topic create widened --partitions 1')
+  const unasked = await quorate('topic alter widened --partitions 2 --force')
+  expect(unasked.stderr).toMatch(
+    /moves keys.*remembered for 1h.*from 1 to 2\): there is no terminal/s,
+  )
+  const altered = await quorate('topic alter widened --partitions 2 --yes -o json')
+  expect(JSON.parse(altered.stdout)).toMatchObject({ partitions: 2, partitionCounts: [1, 2] })
+  await quorate('topic rm widened --yes')
+})
+
 test('a topic is altered, found as it is, and read by pattern and key', async () => {
   await quorate('produce rooms.a -K :', { input: 'ada:1\nbob:2\nada:3\n' })
   const unasked = await quorate('topic alter rooms.a --retention 30m')

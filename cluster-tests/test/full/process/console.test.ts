@@ -276,13 +276,20 @@ describe('the console', needs('chromium'), () => {
     expect(await rows('Records').count()).toBe(2)
   })
 
-  test('a user shortens the retention of a topic, turns on compaction, and then deletes it', async () => {
+  test('a user shortens the retention of a topic, turns on compaction, adds partitions, and then deletes it', async () => {
     await open('#/topics/copies')
     await button('Change').click()
     await dialog().getByLabel('Retention', { exact: true }).fill('12h')
     await shows('This cannot be undone.', dialog())
     expect(await confirm('Save')).toBe('quorate topic alter copies --retention 12h')
     expect((await shop.client.admin.describeTopic('copies')).retentionMs).toBe(12 * 3_600_000)
+    await button('Add partitions').click()
+    await dialog().getByLabel('New number of partitions').fill('1')
+    await shows('Enter a whole number above', dialog())
+    await dialog().getByLabel('New number of partitions').fill('12')
+    await expectAccessible('the dialog that adds partitions')
+    expect(await confirm('Add partitions')).toBe('quorate topic alter copies --partitions 12')
+    expect((await shop.client.admin.describeTopic('copies')).partitions).toBe(12)
     await button('Change').click()
     await dialog().getByLabel('Cleanup policy').selectOption('compact')
     await dialog().getByLabel('Min compaction lag').fill('1h')

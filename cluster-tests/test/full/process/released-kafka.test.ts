@@ -48,6 +48,7 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
     }
   })
 
+  // Guarantee 89.
   test.each(releases)(
     'in an added partition make the $commit client fail, not skip them',
     async (release) => {

@@ -1,6 +1,6 @@
 // Checks the records of a topic that has gained partitions. The only exception to the usual guarantees is that a key may
 // move: its records keep their order within each partition, but not across partitions. growth-traffic.ts calls these
-// pure functions.
+// pure functions. Guarantee 87.
 import { partitionForKey } from '@quorate/protocol'
 import type { GrownRecord } from '../../simulator/cluster/growth-witness.ts'
 

@@ -1,5 +1,5 @@
 // Adds partitions to a topic that the client library uses. The plans of the kind `sim-streams` do the same under faults.
-import { partitionForKey } from '@quorate/protocol'
+import { partitionForKey, type TopicDescription } from '@quorate/protocol'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { jobs, RestoredScene } from '../../../../backup/test/restored-scene.ts'
 import { NatsDoor } from '../../../src/doors/nats/listener.ts'
@@ -15,6 +15,7 @@ function withJobs(nodes: number, body: (scene: RestoredScene) => Promise<void>):
   })
 }
 
+// Guarantee 87.
 test('a group, a running stream and a later reader all get the records of added partitions', () =>
   withJobs(3, async (scene) => {
     const { client } = scene
@@ -45,12 +46,15 @@ test('a group, a running stream and a later reader all get the records of added 
     await expect(producer.send(jobs, 'd', { partition: 3 })).rejects.toThrow('has no partition 3')
   }))
 
+// Guarantee 87.
 test('a client that is not told of added partitions still reads them', () =>
   withJobs(1, async (scene) => {
     const { client, cluster } = scene
     await scene.send('a')
     const stream = client.stream(jobs)
     expect((await stream.next()).value!.value).toBe('a')
+    // The client reads the route of a new topic repeatedly, until it has a leader. Those reads must be over.
+    await scene.sleep(2000)
     const events = vi.spyOn(NatsDoor.prototype, 'pushEvent').mockImplementation(() => {})
     onTestFinished(() => events.mockRestore())
     const addUntold = (partition: number, value: string): void => {
@@ -67,6 +71,7 @@ test('a client that is not told of added partitions still reads them', () =>
     expect([...(await scene.read())].sort().join('')).toBe('abc')
   }))
 
+// Guarantee 88.
 test('timers and schedules are replaced and cancelled in the partition that they had before', () =>
   withJobs(1, async (scene) => {
     const { client, cluster } = scene
@@ -119,6 +124,19 @@ test('a page of records continues across a growth, also by key', () => {
     { value: 'old' },
     { value: 'new' },
   ])
+})
+
+test('partitions that are added one at a time get their leaders on different nodes', () => {
+  const cluster = TestCluster.ready('growth-leaders', 3)
+  const client = cluster.client('n1')
+  client.call('create', 'other', { partitions: 2 })
+  client.call('create', 't', { partitions: 1 })
+  for (const partitions of [2, 3]) {
+    client.call('alter', 't', { partitions })
+    client.call('create', `other-${partitions}`, { partitions: 2 })
+  }
+  const { partitionStates } = client.call('describe', 't') as TopicDescription
+  expect(new Set(partitionStates.map(({ replicas }) => replicas[0]!.node)).size).toBe(3)
 })
 
 test('a node that is younger than the topic hosts added partitions, and keeps them across a restart', () => {
