@@ -330,7 +330,7 @@ const calls: Readonly<Record<string, Call>> = {
       return admin('alterTopic', ['a'])(rig, given, { ...change, ...options })
     },
     arguments: names,
-    options: alterable,
+    options: { partitions: wholes, force: 'null true', ...alterable },
   },
   'Admin.deleteTopic': {
     run: admin('deleteTopic', ['a']),
