@@ -8,18 +8,25 @@ import type { Mutant, Patch } from './mutant.ts'
 const repository = resolve(import.meta.dirname, '../../..')
 
 export interface Patching {
+  /** The URLs of the patched files, without the query. */
+  readonly urls: readonly string[]
   /** Throws unless each patched file was loaded. */
   assertLoaded(): void
+  /** Leaves the files that are loaded from now on unchanged. */
+  stop(): void
 }
 
-/** To be called before anything of the product is imported. */
-export function patchSources({ name, patches }: Pick<Mutant, 'name' | 'patches'>): Patching {
+/** Patches the files when they are loaded with `query` after their URL. Call this before they are imported. */
+export function patchSources(
+  { name, patches }: Pick<Mutant, 'name' | 'patches'>,
+  query = '',
+): Patching {
   const urlOf = (file: string) => pathToFileURL(resolve(repository, file)).href
   const loaded = new Map(patches.map(({ file }) => [file, 0]))
-  registerHooks({
+  const hooks = registerHooks({
     load(url, context, nextLoad) {
       const found = nextLoad(url, context)
-      const wanted = patches.filter(({ file }) => urlOf(file) === url)
+      const wanted = patches.filter(({ file }) => urlOf(file) + query === url)
       const [first] = wanted
       if (first === undefined) return found
       loaded.set(first.file, loaded.get(first.file)! + 1)
@@ -27,6 +34,8 @@ export function patchSources({ name, patches }: Pick<Mutant, 'name' | 'patches'>
     },
   })
   return {
+    urls: [...loaded.keys()].map(urlOf),
+    stop: () => hooks.deregister(),
     assertLoaded: () => {
       for (const [file, times] of loaded) {
         if (times !== 1) throw new Error(`mutant ${name}: ${file} was loaded ${times} times`)

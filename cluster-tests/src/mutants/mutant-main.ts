@@ -1,11 +1,11 @@
-// Child process that runs plans on a patched build; prints one line of JSON. All modes end with the
-// first plan that fails:
+// A program that runs fault plans on a patched build. It answers the question on its command line with one line of JSON.
+// Without arguments, it answers questions from its parent, one at a time. All modes end with the first plan that fails:
 //   NAME replay FILE SEEDS          one plan with so many seeds, from its own on
 //   NAME search FIRST-SEED PLANS    drawn plans
 //   NAME shrink FIRST-SEED PLANS [LIMIT-MS]   and the one that fails is made smaller, for so long
 import { readFileSync } from 'node:fs'
 import type { Plan } from 'quorate/laboratory'
-import { patchSources } from './loader.ts'
+import { loadMutant } from './builds.ts'
 import type { Mutant } from './mutant.ts'
 import { mutants } from './table.ts'
 
@@ -45,9 +45,7 @@ function cpuSeconds(): number {
 async function main([name, mode, ...rest]: readonly string[]): Promise<MutantResult> {
   const mutant = [...mutants, unloaded].find((each) => each.name === name)
   if (mutant === undefined) throw new Error(`no mutant ${String(name)}`)
-  const patching = patchSources(mutant)
-  const { parsePlan, planOfSeed, runPlan, shrinkPlan } = await import('quorate/laboratory')
-  patching.assertLoaded()
+  const { parsePlan, planOfSeed, runPlan, shrinkPlan } = await loadMutant(mutant)
   /** Runs a plan and returns the violations that match the mutant's `says`. */
   const violated = (plan: Plan) => {
     return runPlan(plan).violations.filter((text) => mutant.says.test(text))
@@ -78,4 +76,6 @@ async function main([name, mode, ...rest]: readonly string[]): Promise<MutantRes
   }
 }
 
-process.stdout.write(`${JSON.stringify(await main(process.argv.slice(2)))}\n`)
+const commandLine = process.argv.slice(2)
+if (commandLine.length > 0) process.stdout.write(`${JSON.stringify(await main(commandLine))}\n`)
+else process.on('message', async (question: string[]) => process.send?.(await main(question)))

@@ -4,8 +4,8 @@
 // mutant, so that later runs need not try the seeds before it.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { parsePlan, runPlan } from 'quorate/laboratory'
-import { describe, expect, test } from 'vitest'
-import { askMutant } from '../../src/mutants/ask.ts'
+import { afterAll, describe, expect, test } from 'vitest'
+import { MutantProcess } from '../../src/mutants/ask.ts'
 import { keptPath } from '../../src/mutants/mutants-chaos.ts'
 import { mutants } from '../../src/mutants/table.ts'
 
@@ -26,14 +26,17 @@ const searched: readonly string[] = [
   'resend-appended-again',
 ]
 
-describe.concurrent.each(mutants)('a build in which $harm', ({ name }) => {
+const child = new MutantProcess()
+afterAll(() => child.stop())
+
+describe.each(mutants)('a build in which $harm', ({ name }) => {
   // A change of timing anywhere shifts what happens under one seed, so a few are tried.
   test('is found by its small plan, which the unbroken build passes', {
     timeout: limitMs,
   }, async () => {
     const plan = keptPlan(name)
     expect(plan.steps.length).toBeLessThanOrEqual(10)
-    const { violations, plans } = await askMutant(name, 'replay', keptPath(name), seedsTried)
+    const { violations, plans } = await child.ask(name, 'replay', keptPath(name), seedsTried)
     expect(violations).not.toEqual([])
     const seed = plan.seed + plans - 1
     expect(runPlan({ ...plan, seed }).violations).toEqual([])
@@ -41,10 +44,10 @@ describe.concurrent.each(mutants)('a build in which $harm', ({ name }) => {
   })
 })
 
-describe.concurrent.each(searched)('drawn plans', (name) => {
+describe.each(searched)('drawn plans', (name) => {
   test(`find ${name}, and the one that does becomes small`, { timeout: limitMs }, async () => {
     const { budget } = mutants.find((each) => each.name === name)!
-    const { violations, plans, cpuSeconds, shrunk } = await askMutant(
+    const { violations, plans, cpuSeconds, shrunk } = await child.ask(
       name,
       'shrink',
       1,
