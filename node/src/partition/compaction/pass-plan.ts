@@ -158,7 +158,8 @@ export function planPass(
   if (roll === undefined && !isPeriodic) return undefined
   const part = machine.part(kept)
   const wantedEnd = Math.min(roll?.offset ?? 0, map.to)
-  const end = wantedEnd > machine.logStart.offset ? Math.max(part.end, wantedEnd) : part.end
+  // Deleted records are left to retention, which may already have proposed a log start beyond `wantedEnd`.
+  const end = wantedEnd > machine.readableFrom ? Math.max(part.end, wantedEnd) : part.end
   // If the map stops short of `roll`, the segments after its end stay, and so can the ranges in them.
   const retired = machine.rolls.findLast(
     ({ index, offset }) => index <= (roll?.index ?? 0) && offset <= end,
