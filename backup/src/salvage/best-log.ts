@@ -108,9 +108,11 @@ class ReplicaCopy {
     do this.#copyReadable()
     while (writer.last.index < last.index && this.#skipDamage())
     const shard = writer.finish(this.#sources.topic)
-    // A replica that was catching up from a snapshot may lack the entries that copied held records forward.
+    // A replica that was catching up from a snapshot may lack the entries that copied records forward.
     if (this.#announcedStart < shard.start.index && this.#sources.lacksHeldRecords(shard))
-      return { fault: 'it refers to held records that retention has deleted' }
+      return {
+        fault: 'it lacks the copies of held or compacted records whose segments are deleted',
+      }
     if (shard.end.index >= last.index) return { shard }
     const next = shard.end.index + 1
     return {
