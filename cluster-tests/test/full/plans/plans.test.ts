@@ -32,7 +32,7 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   // These seeds draw each of the eight scenes, and then build on each of nine other kinds.
   'sim-kafka': { plansMin: 17, plansMax: 49 },
   // These seeds draw each scene, and then build on plans of `sim-kafka`.
-  'sim-streams': { plansMin: 8, plansMax: 16 },
+  'sim-streams': { plansMin: 10, plansMax: 30 },
 }
 const countedMin = 500
 const zeroAcksMax = 0.01
@@ -125,6 +125,15 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
     'growth additions under faults': runs / 2,
     ...atLeastOnce('growth', ['transactions acked', 'deliveries within a rate']),
     'backup partitions added after a restore': 0,
+    'compaction plans with passes under faults': (2 * runs) / 3,
+    'compaction replaced records': 50 * runs,
+    'compaction skips of removed records': 20 * runs,
+    ...atLeastOnce('compaction', [
+      ...['keeps that rewrite', 'expired tombstones', 'deletions of survivors', 'alterations'],
+      ...['groups that got every record', 'restores with survivors', 'passes across a gap'],
+      ...['raft.leader-elected', 'snapshot.installed', 'storage.repaired'],
+    ]),
+    'kafka keeps of transactional records': 0,
   }),
   'sim-mixed': () => ({ 'users changes with unconfirmed nodes': 0 }),
   'sim-membership': () => ({

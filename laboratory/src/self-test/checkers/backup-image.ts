@@ -8,10 +8,18 @@ import {
   replayPartition,
 } from '@quorate/backup/replay/replay'
 import type { MetadataMachine } from '@quorate/node/metadata/machine'
+import { batchesOfRecords, unpackRecords } from '@quorate/node/partition/leader/packed-records'
 import type { PartitionMachine } from '@quorate/node/partition/machine/machine'
+import { changesOf } from '@quorate/node/partition/parts/change-codec'
+import { kept } from '@quorate/node/partition/parts/kept'
 import { batchesOf } from '@quorate/node/storage/log/compound-entry'
-import { type LogEntry, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
-import { decodeBatch } from '@quorate/protocol'
+import {
+  EntryType,
+  type LogEntry,
+  type ShardKey,
+  shardKey,
+} from '@quorate/node/storage/log/log-entry'
+import { type Chunks, decodeBatch, joinChunks } from '@quorate/protocol'
 import { type EntryFacts, factsOf } from '../../simulator/checkers/commit-history.ts'
 
 export interface ImageRecord {
@@ -27,6 +35,7 @@ export interface PartitionImage extends BackupPartition {
   /** The state at the end of the log. */
   readonly machine: PartitionMachine
   readonly entries: readonly EntryFacts[]
+  /** The records of the log's own entries, after the survivors of compaction that lie below its start. */
   readonly records: readonly ImageRecord[]
 }
 
@@ -42,14 +51,24 @@ export function imageOf(backup: Backup): BackupImage {
   const metadata = replayMetadata(backup)
   const partitions = partitionsOf(backup, metadata).map((partition) => {
     const entries: EntryFacts[] = []
-    const records: ImageRecord[] = []
+    const originals: ImageRecord[] = []
+    const copies = new Map<number, ImageRecord[]>()
     const machine = replayPartition(backup, partition, {
       entry: (entry) => {
         entries.push(factsOf(entry))
-        for (const record of recordsIn(entry)) records.push(record)
+        for (const record of recordsIn(entry)) originals.push(record)
+        if (entry.type === EntryType.compound) copies.set(entry.index, survivorsIn(entry))
       },
     })
-    const { shard } = partition.shard
+    const { shard, start } = partition.shard
+    const survivors = machine.part(kept).ranges.flatMap(({ index, firstOffset, nextOffset }) => {
+      const [from, to] = [
+        Math.max(firstOffset, machine.readableFrom),
+        Math.min(nextOffset, start.endOffset),
+      ]
+      return (copies.get(index) ?? []).filter(({ offset }) => offset >= from && offset < to)
+    })
+    const records = [...survivors, ...originals]
     const name = `${partition.topic.name}/${shard.partition}`
     return [shardKey(shard), { ...partition, name, machine, entries, records }] as const
   })
@@ -57,11 +76,19 @@ export function imageOf(backup: Backup): BackupImage {
 }
 
 export function recordsIn(entry: LogEntry): ImageRecord[] {
-  const { appendTimeMs } = entry
-  return [...batchesOf(entry)].flatMap(({ payload }) =>
-    decodeBatch(payload).map(({ offset, value, headers }) => {
-      const hasTtl = headers.some(({ key }) => key === 'q-expires-at')
-      return { offset, value: decoder.decode(value ?? undefined), appendTimeMs, hasTtl }
-    }),
-  )
+  return batchesOf(entry).flatMap(({ payload }) => recordsOfBatch(payload, entry.appendTimeMs))
+}
+
+function survivorsIn(entry: LogEntry): ImageRecord[] {
+  const packed = changesOf(entry).flatMap((change) => (change.kind === 'keep' ? change.batch : []))
+  return packed
+    .flatMap(({ bytes }) => batchesOfRecords(unpackRecords(joinChunks(bytes)), Infinity))
+    .flatMap(({ payload, appendTimeMs }) => recordsOfBatch(payload, appendTimeMs))
+}
+
+function recordsOfBatch(batch: Chunks, appendTimeMs: number): ImageRecord[] {
+  return decodeBatch(batch).map(({ offset, value, headers }) => {
+    const hasTtl = headers.some(({ key }) => key === 'q-expires-at')
+    return { offset, value: decoder.decode(value ?? undefined), appendTimeMs, hasTtl }
+  })
 }

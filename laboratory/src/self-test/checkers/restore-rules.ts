@@ -13,6 +13,7 @@ import { holds } from '@quorate/node/partition/parts/holds'
 import { parseShardKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { kafkaTopicName, topicOption } from '@quorate/protocol/private'
 import type { CommitHistory, TransactionStep } from '../../simulator/checkers/commit-history.ts'
+import { compactedTopicName } from '../../simulator/plan/plan-compaction.ts'
 import type { BackupImage, ImageRecord, PartitionImage } from './backup-image.ts'
 
 /** What the clients of a restored cluster have seen. */
@@ -85,7 +86,8 @@ export function checkRestore(restore: ObservedRestore): string[] {
     const is = after.partitions.get(key)
     if (before.metadata.state.closingTopics.has(was.topic.id)) continue
     if (is === undefined) wrong.push(`${was.name} is missing`)
-    else if (was.topic.name !== kafkaTopicName)
+    // table-ledger.ts checks the records of the compacted topic, because it knows which of them may be removed.
+    else if (was.topic.name !== kafkaTopicName && was.topic.name !== compactedTopicName)
       wrong.push(...checkRecords(restore, key, was, is), ...checkExpiry(restore, was, is))
     for (const group of is ? nativeGroupsOf(before, was.topic.id) : [])
       wrong.push(...checkGroup(restore, group, was, is!), ...checkDeadLetters(after, group, is!))
@@ -207,7 +209,7 @@ function checkRecords(
   const { values, end } = observed.read.get(key)!
   const all = [...was.records, ...is.records]
   const known = new Map(all.map(({ offset, value }) => [offset, value]))
-  const start = is.machine.logStart.offset
+  const start = is.machine.readableFrom
   const missed = all.find(
     ({ offset, value }) => offset >= start && offset < end && values.get(offset) !== value,
   )
@@ -225,7 +227,7 @@ function checkExpiry(
 ): string[] {
   const { config } = was.topic
   if (topicOption(config, 'retentionBytes') >= 0) return []
-  const [from, to] = [was.machine.logStart.offset, is.machine.logStart.offset]
+  const [from, to] = [was.machine.readableFrom, is.machine.readableFrom]
   const deleted = was.records.findLast(({ offset }) => offset >= from && offset < to)
   if (deleted === undefined) return []
   const cutMs = Math.max(before.backup.manifest.timeMs, was.machine.lastAppendTimeMs)

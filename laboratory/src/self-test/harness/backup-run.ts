@@ -7,9 +7,8 @@ import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { losses, type PlanBackup } from '../../simulator/plan/plan-backup.ts'
 import { imageOf } from '../checkers/backup-image.ts'
 import { BackupMachine } from '../workloads/backup-machine.ts'
-import type { KafkaRun } from './kafka-run.ts'
 import { MajorityLoss } from './majority-loss.ts'
-import { runRestored } from './restored-run.ts'
+import { type ContinuedTraffic, runRestored } from './restored-run.ts'
 
 /** A power cut hits a backup at most this long after its start. */
 const powerCutMsMax = 100
@@ -20,7 +19,7 @@ export class SimulatedBackups {
   readonly #cluster: SimulatedCluster
   readonly #plan: PlanBackup
   readonly #machine: BackupMachine
-  readonly #kafka: KafkaRun | undefined
+  readonly #traffic: ContinuedTraffic
   #salvaged: Backup | undefined
   #isRepeating = false
   /** The number of backups that have been started during the faults. */
@@ -30,8 +29,8 @@ export class SimulatedBackups {
     this.tally[what] = (this.tally[what] ?? 0) + times
   }
 
-  constructor(cluster: SimulatedCluster, plan: PlanBackup, kafka?: KafkaRun) {
-    this.#kafka = kafka
+  constructor(cluster: SimulatedCluster, plan: PlanBackup, traffic: ContinuedTraffic) {
+    this.#traffic = traffic
     this.#cluster = cluster
     this.#plan = plan
     this.#machine = new BackupMachine(cluster, this.#count)
@@ -86,7 +85,7 @@ export class SimulatedBackups {
     timeMs += ageMs
     while (siblings.length < restores) {
       this.#cluster.trace('phase', { name: `backup ${backup.manifest.id} is restored` })
-      const restored = runRestored(this.#cluster, { ...order, timeMs, kafka: this.#kafka })
+      const restored = runRestored(this.#cluster, { ...order, ...this.#traffic, timeMs })
       simulation.note(`restored ${restored.simulation.hash}`)
       if (restored.violated) return restored.violations.map((text) => `after a restore, ${text}`)
       this.#count(siblings.length === 0 ? `restores onto ${nodes}` : 'second restores')

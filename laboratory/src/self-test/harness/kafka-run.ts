@@ -7,6 +7,7 @@ import { shardKey } from '@quorate/node/storage/log/log-entry'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import type { PolledRecord } from '../../simulator/history/event.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
+import { compactedTopicName } from '../../simulator/plan/plan-compaction.ts'
 import { type PlanKafka, transactionTopic } from '../../simulator/plan/plan-kafka.ts'
 import type { BackupImage } from '../checkers/backup-image.ts'
 import type { Observed, ObservedRestore } from '../checkers/restore-rules.ts'
@@ -169,6 +170,8 @@ export class KafkaRun {
     ]
     for (const right of this.#transactions ? ['produce', 'consume', 'transactional-id'] : [])
       grant.push({ right, on: 'kafka-*' })
+    for (const right of this.#stage.cluster.plan.compaction ? ['consume', 'manage'] : [])
+      grant.push({ right, on: compactedTopicName })
     const { name, token } = kafkaUser
     const body = { name, create: true, grant, credential: tokenVerifier(token) }
     const options = { deadlineMs: addUserMs, repeatable: true }

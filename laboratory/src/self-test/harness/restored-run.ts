@@ -10,15 +10,21 @@ import { tickWalFileBytes } from '../../simulator/plan/plan-timers.ts'
 import { type BackupImage, imageOf, recordsIn } from '../checkers/backup-image.ts'
 import { checkRestore, type ObservedRestore, unfinishedWork } from '../checkers/restore-rules.ts'
 import { BackupMachine } from '../workloads/backup-machine.ts'
+import type { CompactionTraffic } from '../workloads/compaction-traffic.ts'
 import { RestoredTraffic } from '../workloads/restored-traffic.ts'
 import type { KafkaRun } from './kafka-run.ts'
 
+/** The workloads of the old cluster that continue at the new one. */
+export interface ContinuedTraffic {
+  readonly kafka: KafkaRun | undefined
+  readonly compaction: CompactionTraffic | undefined
+}
+
 export interface RestoreOrder
-  extends Pick<ObservedRestore, 'before' | 'old' | 'siblings' | 'count'> {
+  extends ContinuedTraffic,
+    Pick<ObservedRestore, 'before' | 'old' | 'siblings' | 'count'> {
   /** The wall clock at which the new cluster is planned and started. */
   readonly timeMs: number
-  /** The Kafka clients of the old cluster, which keep running. */
-  readonly kafka: KafkaRun | undefined
 }
 
 /** The time within which the new cluster must finish the restored work. It exceeds every deadline of a transaction. */
@@ -47,6 +53,7 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   own.onCommitted = (shard, entry) => {
     for (const record of recordsIn(entry)) committed.push({ ...record, shard })
   }
+  const useTable = order.compaction?.restoreInto(cluster, before)
   cluster.start()
   machine.client.connect()
   traffic.start()
@@ -55,6 +62,7 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   traffic.awaitSends()
   count('partitions added after a restore', traffic.grow())
   traffic.send()
+  useTable?.()
   const struck = cluster.nodes[simulation.random.integer('restored/power', plan.nodes)]!
   struck.crash('power')
   cluster.waitUntil(() => false, downMs)
@@ -78,7 +86,7 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
 
 /** Returns the fault plan of the new cluster. It keeps the settings of the old one, and has no steps. */
 function restoredPlan(
-  { version, seed, settings, workload, users, timers, kafka, backup }: Plan,
+  { version, seed, settings, workload, users, timers, kafka, compaction, backup }: Plan,
   number: number,
 ): Plan {
   const { calendarSpeed: _, formedAtLevel: __, ...kept } = settings
@@ -90,6 +98,7 @@ function restoredPlan(
     workload: { ...workload, producers: 1 },
     ...(users && { users }),
     ...(kafka && { kafka }),
+    ...(compaction && { compaction }),
     backup: backup!,
   }
 }

@@ -13,6 +13,7 @@ import { type Bridge, bridgeOf, shardsWaiting, staysAway } from '../faults/heali
 import { isChange, MembershipFaults } from '../faults/membership.ts'
 import { Operator } from '../faults/operator.ts'
 import { CombinedTraffic } from '../workloads/combined-traffic.ts'
+import { CompactionTraffic } from '../workloads/compaction-traffic.ts'
 import { CoreTraffic } from '../workloads/core-traffic.ts'
 import { GroupTraffic } from '../workloads/group-traffic.ts'
 import { GrowthTraffic } from '../workloads/growth-traffic.ts'
@@ -66,6 +67,7 @@ class Run {
   readonly #timers: TimerTraffic | undefined
   readonly #kafka: KafkaRun | undefined
   readonly #growth: GrowthTraffic | undefined
+  readonly #compaction: CompactionTraffic | undefined
   readonly #zones: ZoneChecks | undefined
   readonly #backups: SimulatedBackups | undefined
   readonly #churn: TopicChurn
@@ -106,8 +108,15 @@ class Run {
     this.#timers = plan.timers && new TimerTraffic(this.#cluster, this.#workload)
     this.#kafka = plan.kafka && new KafkaRun(this.#cluster, plan.kafka, this.#workload)
     this.#growth = plan.growth && new GrowthTraffic(this.#cluster, plan.growth, this.#workload)
+    this.#compaction =
+      plan.compaction && new CompactionTraffic(this.#cluster, plan.compaction, this.#workload)
     this.#zones = plan.zones && new ZoneChecks(this.#cluster, this.#workload)
-    this.#backups = plan.backup && new SimulatedBackups(this.#cluster, plan.backup, this.#kafka)
+    this.#backups =
+      plan.backup &&
+      new SimulatedBackups(this.#cluster, plan.backup, {
+        kafka: this.#kafka,
+        compaction: this.#compaction,
+      })
     this.#churn = new TopicChurn(this.#cluster, this.#workload)
     this.#remade = new RemadeTopics(this.#cluster)
     this.#day = new QuietDay(this.#cluster, this.#workload.reader, this.#topic)
@@ -164,6 +173,7 @@ class Run {
     const ofGroups: Phase = ['groups do not settle after healing', () => this.#settleGroups()]
     const ofTimers: Phase = ['timers do not settle after healing', () => this.#settleTimers()]
     const ofKafka: Phase = ['Kafka clients do not finish', () => this.#finishKafka()]
+    const ofCompaction: Phase = ['the compacted topic', () => this.#compaction?.finish() ?? true]
     const ofZones: Phase = ['rebalancing does not spread over the zones', () => this.#spread()]
     const phases: readonly Phase[] = [
       [
@@ -183,6 +193,7 @@ class Run {
         : []),
       ...(this.#timers ? [ofTimers] : []),
       ...(this.#growth ? [['the growing topic', () => this.#finishGrowth()] as const] : []),
+      ...(this.#compaction ? [ofCompaction] : []),
       ['nodes do not agree on the users after healing', () => this.#users?.allAgree() ?? true],
       ['core messages are lost after healing', () => this.#core.everythingArrives(coreMs)],
       ['replicas do not become equal after healing', () => this.#checks.becomeEqual()],
@@ -350,7 +361,7 @@ class Run {
       this.#held?.sideTopic.idle !== false &&
       all.every((partition) => this.#cluster.leaderOf(partition) !== undefined)
     if (!this.#cluster.waitUntil(led, formMs) || this.#kafka?.prepare() === false) return false
-    if (this.#growth?.prepare() === false) return false
+    if (this.#growth?.prepare() === false || this.#compaction?.prepare() === false) return false
     return (this.#timers?.createTopic() ?? true) && (this.#combined?.createTopics() ?? true)
   }
 
@@ -365,6 +376,7 @@ class Run {
     this.#timers?.start()
     this.#kafka?.start()
     this.#growth?.start()
+    this.#compaction?.start()
     this.#zones?.start()
     this.#backups?.start()
     this.#churn.start()
@@ -381,6 +393,7 @@ class Run {
     this.#timers?.stop()
     this.#kafka?.stop()
     this.#growth?.stop()
+    this.#compaction?.stop()
     this.#churn.stop()
     this.#remade.stop()
     this.#core.stop()
@@ -530,6 +543,7 @@ class Run {
       ...(this.#backups && { backup: this.#backups.tally }),
       ...(this.#kafka && { kafka: this.#kafka.tally }),
       ...(this.#growth && { growth: this.#growth.tally }),
+      ...(this.#compaction && { compaction: this.#compaction.tally }),
       ...(this.#mistake && { mistake: this.#mistake.tally }),
       ...(this.#cluster.fabric && { fabric: this.#cluster.fabric.tally }),
       history,

@@ -79,6 +79,8 @@ export interface RunResult {
   readonly kafka?: Readonly<Record<string, number>>
   /** In a fault plan with a growing topic, the number of additions, of sends by outcome, and of checked records. */
   readonly growth?: Readonly<Record<string, number>>
+  /** In a fault plan with a compacted topic, the number of passes, of removed records, of reads and of recoveries. */
+  readonly compaction?: Readonly<Record<string, number>>
   /** In a fault plan with a mistake, how many directories were replaced, and what came of that. */
   readonly mistake?: Readonly<Record<string, number>>
   /** In a fault plan with a fabric, how many messages, slow consumers, ends of streams and checked bytes there were. */
@@ -162,6 +164,7 @@ export class Totals {
     this.#add('timers ', result.timers ?? {})
     this.#add('backup ', result.backup ?? {})
     this.#add('kafka ', result.kafka ?? {})
+    this.#add('compaction ', result.compaction ?? {})
     this.#add('growth ', result.growth ?? {})
     this.#add('mistake ', result.mistake ?? {})
     this.#add('fabric ', result.fabric ?? {})

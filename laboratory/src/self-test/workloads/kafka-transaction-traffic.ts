@@ -6,9 +6,9 @@ import { sleep, type Task } from '@quorate/node/api/task'
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { limits } from '@quorate/node/limits/limits'
 import { kafkaGroups } from '@quorate/node/partition/parts/kafka-groups'
-import { parseShardKey } from '@quorate/node/storage/log/log-entry'
+import { changesOf } from '@quorate/node/partition/parts/change-codec'
+import { EntryType, parseShardKey } from '@quorate/node/storage/log/log-entry'
 import type { TopicDescription } from '@quorate/protocol'
-import { topicOptions } from '@quorate/protocol/private'
 import { type PlanKafkaTransactions, transactionTopic } from '../../simulator/plan/plan-kafka.ts'
 import { KafkaTransactionLedger } from '../checkers/kafka-transaction-ledger.ts'
 import type { ObservedRestore } from '../checkers/restore-rules.ts'
@@ -52,11 +52,8 @@ export class KafkaTransactionTraffic {
     const { cluster } = this.#stage
     const { kafka } = cluster
     const process = this.#process
-    // The policy switches the barrier on. The lag keeps compaction from rewriting the records that the checks compare.
-    const compaction = {
-      cleanupPolicy: 'compact',
-      minCompactionLagMs: topicOptions.minCompactionLagMs.max,
-    }
+    // The policy switches the barrier on. The records have no keys, so passes must copy them all.
+    const compaction = { cleanupPolicy: 'compact', segmentMs: cluster.plan.compaction?.segmentMs }
     const body = { partitions, replicas: cluster.plan.workload.replicas, ...compaction }
     const create = (): void =>
       process.call('create', topic, body, callOptions, () =>
@@ -67,7 +64,10 @@ export class KafkaTransactionTraffic {
       )
     create()
     kafka.onApplied = (shard, entry) => {
-      if (kafka.hasKafkaTransactions(shard)) this.#ledger.applied(shard, entry)
+      if (!kafka.hasKafkaTransactions(shard)) return
+      this.#ledger.applied(shard, entry)
+      if (entry.type === EntryType.compound && changesOf(entry).some(({ kind }) => kind === 'keep'))
+        this.#stage.count('keeps of transactional records')
     }
     return cluster.waitUntil(() => kafka.transactionTopicId !== undefined, finishMs)
   }

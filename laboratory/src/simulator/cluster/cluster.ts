@@ -26,6 +26,7 @@ import { zoneOfNode } from '../plan/plan-zones.ts'
 import type { TargetShard } from '../plan/target-grammar.ts'
 import { BackupWitness } from './backup-witness.ts'
 import { CombinedWitness } from './combined-witness.ts'
+import { CompactionWitness } from './compaction-witness.ts'
 import { ClusterFabric } from './fabric.ts'
 import { GroupWitness } from './group-witness.ts'
 import { GrowthWitness } from './growth-witness.ts'
@@ -83,6 +84,8 @@ const eventsPerMomentMax = 200_000
 const alarming = new Set([
   'actor.failed',
   'background.failed',
+  'compaction.failed',
+  'compaction.stopped',
   'door.connection-failed',
   'door.handler-failed',
   'handler.failed',
@@ -127,6 +130,7 @@ export class SimulatedCluster implements Aim {
   readonly timers: TimerWitness = new TimerWitness(this)
   readonly backups: BackupWitness = new BackupWitness(this)
   readonly growth: GrowthWitness = new GrowthWitness(() => this.simulation.nowMs)
+  readonly compaction: CompactionWitness = new CompactionWitness()
   readonly kafka: KafkaWitness = new KafkaWitness()
   /** Descriptions of failures that a correct node or client never has. Each counts as a violation. */
   readonly alarms: string[] = []
@@ -360,7 +364,8 @@ export class SimulatedCluster implements Aim {
     const { held, groups, combined, timers, backup, kafka } = this.plan
     const first = (held ? this.held : groups ? this.groups : combined && this.combined)?.of(node)
     const grown = this.plan.growth ? this.growth.of(first) : first
-    const second = timers ? this.timers.of(node, grown) : grown
+    const compacted = this.plan.compaction ? this.compaction.of(grown) : grown
+    const second = timers ? this.timers.of(node, compacted) : compacted
     const third = backup ? this.backups.of(node, second) : second
     const witness = kafka ? this.kafka.of(node, third) : third
     const environment = { ...given, ...this.fabric?.node(node), ...(witness && { witness }) }
@@ -398,6 +403,7 @@ export class SimulatedCluster implements Aim {
   #logged(node: string, level: string, event: string, fields: object): void {
     this.trace(event, { node, ...fields })
     this.simulation.note(`${node} ${event} ${hashedTextOf(fields)}`)
+    this.compaction.logged(event, fields)
     if (event === 'raft.leader-elected') {
       const { group: shard, term } = fields as { group: string; term: number }
       this.openWaits.byGroup.delete(shard)

@@ -18,6 +18,7 @@ import {
   tameMembers,
   tameVersion,
 } from './plan-features.ts'
+import { tameCompaction } from './plan-compaction.ts'
 import { tameGrowth } from './plan-growth.ts'
 import { tameKafka } from './plan-kafka.ts'
 import { limitNames, type PlanLimitName } from './plan-limits.ts'
@@ -180,7 +181,16 @@ const inGroups =
 
 /** Returns one function for each of the `tame` values, which sets it in that section if the plan has the section. */
 function inSection<
-  Name extends 'held' | 'users' | 'timers' | 'backup' | 'mistake' | 'fabric' | 'growth' | 'kafka',
+  Name extends
+    | 'held'
+    | 'users'
+    | 'timers'
+    | 'backup'
+    | 'mistake'
+    | 'fabric'
+    | 'growth'
+    | 'compaction'
+    | 'kafka',
 >(section: Name, tame: Partial<NonNullable<Plan[Name]>>): ((plan: Plan) => Plan)[] {
   return Object.entries(tame).map(
     ([name, value]) =>
@@ -222,6 +232,7 @@ const tamings: readonly ((plan: Plan) => Plan)[] = [
   ...inSection('backup', tameBackup),
   ...inSection('kafka', tameKafka),
   ...inSection('growth', tameGrowth),
+  ...inSection('compaction', tameCompaction),
   ...inSection('mistake', tameMistake),
   ...inSection('held', tameHeld),
   ({ provoke: _, ...plan }) => plan,

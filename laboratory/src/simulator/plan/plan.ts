@@ -12,6 +12,7 @@ import { backupFields, losses, type PlanBackup } from './plan-backup.ts'
 import { groupSchema, groupsMax } from './plan-consumers.ts'
 import { fabricFields, type PlanFabric } from './plan-fabric.ts'
 import { combinedSchema } from './plan-features.ts'
+import { compactionFields, type PlanCompaction } from './plan-compaction.ts'
 import { growthFields, type PlanGrowth } from './plan-growth.ts'
 import { kafkaFields, type PlanKafka } from './plan-kafka.ts'
 import { limitFields, type PlanLimits } from './plan-limits.ts'
@@ -157,6 +158,8 @@ const planFields = {
   kafka: s.optional(section<PlanKafka>(kafkaFields)),
   /** A topic that gains partitions while it is used. It needs `kafka`. Defaults to none. */
   growth: s.optional(section<PlanGrowth>(growthFields)),
+  /** A compacted topic with its own clients. It needs `kafka`. Defaults to none. */
+  compaction: s.optional(section<PlanCompaction>(compactionFields)),
   /** Backups, the loss of a majority, and restores onto new clusters. Defaults to none. */
   backup: s.optional(section<PlanBackup>(backupFields)),
   /** Makes nodes and clients reach each other through a simulated NATS cluster. By default they connect directly. */
@@ -234,6 +237,8 @@ function sectionsProblem(plan: Plan): string | undefined {
     return '"kafka" cannot be used with "fabric" or "combined.upgradeAtMs"'
   if (plan.growth && !plan.kafka)
     return '"growth" needs "kafka", which waits for their feature level'
+  if (plan.compaction && !plan.kafka)
+    return '"compaction" needs "kafka", which has the settings of its Kafka reader'
   if (backup && backup.loss !== losses.none && nodes === 1)
     return '"backup.loss" needs 3 or 5 nodes, so that one of them survives'
   // The checks need a second node, and compare the records on its disk before and after the mistake.

@@ -1,0 +1,260 @@
+// Runs the compacted topic of a fault plan, in the original cluster and in those that are restored from it. The topic has
+// one partition with small segments, so that passes happen during the faults. table-clients.ts has its clients.
+import { replayPartition } from '@quorate/backup/replay/replay'
+import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
+import { shardKey } from '@quorate/node/storage/log/log-entry'
+import type { TopicSummary } from '@quorate/protocol'
+import { topicOptions } from '@quorate/protocol/private'
+import { TableLedger, type TableRules, tableStepOf } from '../../simulator/checkers/table-ledger.ts'
+import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import type { Plan } from '../../simulator/plan/plan.ts'
+import { compactedTopicName, type PlanCompaction } from '../../simulator/plan/plan-compaction.ts'
+import type { BackupImage } from '../checkers/backup-image.ts'
+import { SimulatedClient } from '../clients/simulated-client.ts'
+import { TableClients } from './table-clients.ts'
+import type { Workload } from './workload.ts'
+
+const topic = compactedTopicName
+const callOptions = { deadlineMs: 5_000, repeatable: true }
+const askAgainMs = 500
+/** The time that a healthy cluster gets for each step. */
+const stepMs = 120_000
+/** A reader pauses for this many of the writers' intervals before it starts over. */
+const readerSlowdown = 3
+/** A restored cluster gets this many sends, which are enough for a pass. */
+const restoredSends = 10
+/** The append time of an entry may differ by this much from the cluster time by which its leader has measured an age. */
+const clockSlackMs = 100
+const countedEvents = new Set(['snapshot.installed', 'storage.repaired', 'raft.leader-elected'])
+
+export class CompactionTraffic {
+  /** Counts the passes, the removed records, the reads, and the recoveries of replicas. */
+  readonly tally: Record<string, number> = {}
+  readonly #cluster: SimulatedCluster
+  readonly #plan: PlanCompaction
+  readonly #workload: Workload
+  readonly #ledger: TableLedger
+  readonly #clients: TableClients
+  /** The checkers of a plan's own groups expect no other group, so such a plan has none here. */
+  readonly #hasGroup: boolean
+  #isCalm = false
+  #runningReaders = 0
+  #openAlterations = 0
+
+  readonly #count = (what: string): void => {
+    this.tally[what] = (this.tally[what] ?? 0) + 1
+  }
+
+  constructor(cluster: SimulatedCluster, plan: PlanCompaction, workload: Workload) {
+    this.#cluster = cluster
+    this.#plan = plan
+    this.#workload = workload
+    this.#hasGroup = plan.group === 1 && cluster.plan.groups === undefined
+    this.#ledger = ledgerOf(cluster, rulesOf(plan, hasTrueClocks(cluster.plan)), this.#count)
+    this.#clients = new TableClients(cluster, this.#ledger, workload.reader, this.#count)
+    cluster.compaction.ledger = this.#ledger
+    cluster.compaction.onEvent = (event) => {
+      if (this.#ledger.end > 0 && countedEvents.has(event)) this.#count(event)
+    }
+  }
+
+  /** Creates the topic, and starts its group. Returns false if that fails. */
+  prepare(): boolean {
+    const { plan, compaction } = this.#cluster
+    const { reader } = this.#workload
+    const { deleteRetentionMs, segmentMs, lagMs, retentionMs } = this.#plan
+    const body = {
+      ...{ partitions: 1, replicas: plan.workload.replicas, cleanupPolicy: this.#policy },
+      ...{ segmentBytes: topicOptions.segmentBytes.min, segmentMs, deleteRetentionMs },
+      ...{ minCompactionLagMs: lagMs, retentionMs: retentionMs || -1 },
+    }
+    const create = (): void =>
+      reader.call('create', topic, body, callOptions, () => {
+        reader.call<TopicSummary>('describe', topic, undefined, callOptions, (found) => {
+          if (found === undefined) reader.host.setTimer(create, askAgainMs)
+          else compaction.topicId = topicIndexOf(found.topicId)
+        })
+      })
+    create()
+    if (!this.#cluster.waitUntil(() => compaction.topicId !== undefined, stepMs)) return false
+    if (!this.#hasGroup) return true
+    let hasJoined = false
+    this.#clients.consume(() => {
+      hasJoined = true
+    })
+    return this.#cluster.waitUntil(() => hasJoined, stepMs)
+  }
+
+  start(): void {
+    const { clients, restartListeners, reader } = this.#workload
+    const { durationMs } = this.#cluster.plan.workload
+    for (const client of clients) this.#sendFrom(client)
+    restartListeners.push((client) => this.#sendFrom(client))
+    let reads = 0
+    const deletes = this.#plan.deletes === 1 && this.#plan.retentionMs > 0
+    const deletesNow = (): boolean => deletes && ++reads % 3 === 0
+    this.#readAgainAndAgain((done) => this.#clients.readNatively(0, done))
+    this.#readAgainAndAgain((done) => this.#clients.readByKafka(0, deletesNow(), done))
+    if (this.#plan.alters === 0) return
+    const thirdMs = Math.floor(durationMs / 3)
+    const alterBack = (): void =>
+      void reader.host.setTimer(() => this.#alter(this.#policy), thirdMs)
+    this.#openAlterations = 2
+    reader.host.setTimer(() => this.#alter('delete', alterBack), thirdMs)
+  }
+
+  stop(): void {
+    this.#isCalm = true
+    if (this.#ledger.steps.some(({ keeps }) => keeps.length > 0))
+      this.#count('plans with passes under faults')
+  }
+
+  /** Checks that the healed cluster compacts what is due and serves exactly the table. It reports to `alarms`. */
+  finish(): boolean {
+    const [cluster, ledger, clients] = [this.#cluster, this.#ledger, this.#clients]
+    const { segmentMs, retentionMs } = this.#plan
+    const isIdle = (): boolean => this.#runningReaders + this.#openAlterations === 0
+    expectSoon(cluster, isIdle, 'a reader or an alteration does not end')
+    const written = ledger.nextOffset
+    if (this.#hasGroup) {
+      // Retention may delete records before the group's cursor exists.
+      const due = ledger.steps
+        .flatMap(({ added }) => added)
+        .filter(({ offset }) => retentionMs === 0 || offset >= ledger.floor)
+      const isDone = (): boolean => due.every(({ offset }) => clients.handled.has(offset))
+      if (expectSoon(cluster, isDone, 'the native group misses a record'))
+        this.#count('groups that got every record')
+    }
+    if (segmentMs < stepMs / 2 && hasTrueClocks(cluster.plan)) {
+      const isCovered = (): boolean => Math.max(ledger.end, ledger.floor) >= written
+      expectSoon(cluster, isCovered, `no pass reaches the offset ${written}`)
+    }
+    readExactly(cluster, ledger, clients)
+    clients.close()
+    // The checks of an operator's mistake create a second history.
+    if (cluster.plan.mistake !== undefined) cluster.compaction.ledger = undefined
+    return !cluster.violated
+  }
+
+  /**
+   * Follows the topic into a restored cluster that has not started yet. Returns a function that reads the table there,
+   * writes enough for a pass, and reads it again.
+   */
+  restoreInto(cluster: SimulatedCluster, { backup, partitions }: BackupImage): () => void {
+    const { topicId } = this.#cluster.compaction
+    const image =
+      topicId === undefined ? undefined : partitions.get(shardKey({ topicId, partition: 0 }))
+    if (image === undefined) return () => {}
+    // A restore moves the times in the log.
+    const ledger = ledgerOf(cluster, rulesOf(this.#plan, false), () => {})
+    ledger.deletedBelow = this.#ledger.deletedBelow
+    for (const step of this.#ledger.steps)
+      if (step.index <= image.shard.start.index) ledger.apply(step)
+    // A salvaged log may end with entries that the old cluster has never committed.
+    replayPartition(backup, image, { entry: (entry) => ledger.apply(tableStepOf(entry)) })
+    if (ledger.end > 0) this.#count('restores with survivors')
+    Object.assign(cluster.compaction, { topicId, ledger })
+    return () => {
+      const process = new SimulatedClient('table', cluster)
+      const clients = new TableClients(cluster, ledger, process, () => {})
+      const { nextOffset } = ledger
+      process.connect()
+      expectSoon(cluster, () => process.connected, 'no client can connect')
+      readExactly(cluster, ledger, clients)
+      const send = clients.writerIn(process, stepMs)
+      for (let sends = 0; sends < restoredSends; sends += 1) {
+        send()
+        expectSoon(cluster, () => clients.unsettled === 0, 'sends do not settle')
+      }
+      readExactly(cluster, ledger, clients)
+      clients.close()
+      if (ledger.end > nextOffset) this.#count('passes across a gap')
+    }
+  }
+
+  get #policy(): string {
+    return this.#plan.retentionMs > 0 ? 'compact,delete' : 'compact'
+  }
+
+  #alter(cleanupPolicy: string, done?: () => void): void {
+    const { reader } = this.#workload
+    reader.call('alter', topic, { cleanupPolicy, force: true }, callOptions, (_reply, error) => {
+      if (error !== undefined) {
+        reader.host.setTimer(() => this.#alter(cleanupPolicy, done), askAgainMs)
+        return
+      }
+      this.#openAlterations -= 1
+      this.#count('alterations')
+      done?.()
+    })
+  }
+
+  #sendFrom(client: SimulatedClient): void {
+    const send = this.#clients.writerIn(client, this.#cluster.plan.settings.deliveryTimeoutMs)
+    const next = (): void => {
+      if (this.#isCalm) return
+      send()
+      client.host.setTimer(next, this.#plan.everyMs)
+    }
+    next()
+  }
+
+  #readAgainAndAgain(read: (done: () => void) => void): void {
+    const { host } = this.#workload.reader
+    const next = (): void => {
+      if (this.#isCalm) return
+      this.#runningReaders += 1
+      read(() => {
+        this.#runningReaders -= 1
+        host.setTimer(next, readerSlowdown * this.#plan.everyMs)
+      })
+    }
+    next()
+  }
+}
+
+function hasTrueClocks({ settings, steps }: Plan): boolean {
+  return (
+    settings.calendarSpeed === undefined && !steps.some(({ fault }) => fault.endsWith('-clock'))
+  )
+}
+
+function rulesOf(plan: PlanCompaction, checksAges: boolean): TableRules {
+  const atLeast = (ageMs: number): number => (checksAges ? Math.max(0, ageMs - clockSlackMs) : 0)
+  return {
+    deleteRetentionMs: atLeast(plan.deleteRetentionMs),
+    lagMs: atLeast(plan.lagMs),
+    retentionMs: plan.retentionMs === 0 ? Infinity : atLeast(plan.retentionMs),
+  }
+}
+
+function ledgerOf(
+  cluster: SimulatedCluster,
+  rules: TableRules,
+  count: (what: string) => void,
+): TableLedger {
+  return new TableLedger(
+    rules,
+    (text) => cluster.alarms.push(`in the compacted topic, ${text}`),
+    count,
+  )
+}
+
+function expectSoon(cluster: SimulatedCluster, condition: () => boolean, failure: string): boolean {
+  const holds = cluster.waitUntil(condition, stepMs)
+  if (!holds && !cluster.violated) cluster.alarms.push(`in the compacted topic, ${failure}`)
+  return holds
+}
+
+/** Reads the table with both protocols. Neither reader may receive a record that was removed before it began. */
+function readExactly(cluster: SimulatedCluster, ledger: TableLedger, clients: TableClients): void {
+  let open = 2
+  const repeat = (read: (done: (isWhole: boolean) => void) => void): void =>
+    read((isWhole) => {
+      if (isWhole) open -= 1
+      else clients.later(() => repeat(read))
+    })
+  repeat((done) => clients.readNatively(ledger.index, done))
+  repeat((done) => clients.readByKafka(ledger.index, false, done))
+  expectSoon(cluster, () => open === 0, 'a reader does not reach the end')
+}
