@@ -1,11 +1,14 @@
 // The clients of the releases, the command line and the HTTP API read what a real Kafka producer has written.
 // The same cluster shows that those clients fail on a topic that has gained partitions.
 
+import { randomUUID } from 'node:crypto'
+import { Producer, stringSerializers } from '@platformatic/kafka'
 import { PlannedCluster, quorate } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
 import { levelOf, releases } from '../../../src/released/releases.ts'
-import { kcat } from '../../support/kafka/kcat.ts'
+import { brokersOf, KafkaInspector } from '../../support/kafka/admin.ts'
+import { kcat, readTopic } from '../../support/kafka/kcat.ts'
 import { needs } from '../../support/needs.ts'
 
 /** librdkafka compresses a batch only if that makes it smaller. */
@@ -75,6 +78,64 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
       expect(await released.call('read', unchanged)).toEqual(['kept'])
     },
   )
+
+  describe('in transactions and in a compacted topic', () => {
+    const survivors = ['a2', 'c1', 'b3']
+
+    async function transact(topic: string, outcomes: readonly ('commit' | 'abort')[]) {
+      const producer = new Producer({
+        clientId: topic,
+        bootstrapBrokers: brokersOf(cluster).split(','),
+        serializers: stringSerializers,
+        idempotent: true,
+        transactionalId: topic,
+        retries: 30,
+      })
+      try {
+        for (const [index, outcome] of outcomes.entries()) {
+          const transaction = await producer.beginTransaction()
+          await transaction.send({ messages: [{ topic, value: `${outcome}-${index}` }] })
+          await transaction[outcome]()
+        }
+      } finally {
+        await producer.close()
+      }
+    }
+
+    /** Leaves gaps at the start of the log and between the survivors. Further records make a pass due. */
+    async function overwrite(topic: string) {
+      const lines = ['a1', 'b1', 'a2', 'b2', 'c1', 'b3'].map((value) => `${value[0]}:${value}`)
+      await produce(topic, lines.join('\n'), '-K:')
+      const isCompacted = async () => {
+        await produce(topic, `${randomUUID()}:filler`, '-K:')
+        const values = await readTopic(brokersOf(cluster), topic)
+        return values.filter((value) => value !== 'filler').length === survivors.length
+      }
+      await cluster.waitUntil('the topic is compacted', isCompacted, { timeoutMs: 90_000 })
+    }
+
+    beforeAll(async () => {
+      const inspector = new KafkaInspector(brokersOf(cluster))
+      await inspector.createTopics(['transacted'], 1, 3)
+      await inspector.createTopics(['compacted'], 1, 3, [
+        { name: 'cleanup.policy', value: 'compact' },
+        { name: 'segment.ms', value: '250' },
+      ])
+      await Promise.all([
+        transact('transacted', ['commit', 'abort', 'commit']),
+        overwrite('compacted'),
+      ])
+    }, 180_000)
+
+    test.each(releases)('are read by the $commit client', async (release) => {
+      const released = await ReleasedClient.connect(release, cluster.servers)
+      onTestFinished(() => released.stop())
+      expect(await released.call('read', 'transacted')).toEqual(['commit-0', 'commit-2'])
+      const values = await released.call('read', 'compacted')
+      expect(values.slice(0, survivors.length)).toEqual(survivors)
+      expect(values).toEqual(await readTopic(brokersOf(cluster), 'compacted'))
+    })
+  })
 
   test('are read whole by the command line, and over HTTP at every node', async () => {
     await using client = await cluster.connect()
