@@ -5,6 +5,7 @@
 
 import type { DelayedSendResult } from '@quorate/client'
 import type { ShardId } from '@quorate/node/storage/log/log-entry'
+import { limits } from '@quorate/node/limits/limits'
 import { QuorateError, type TopicSummary } from '@quorate/protocol'
 import { checkHistory } from '../simulator/checkers/check-history.ts'
 import type { AnomalyName } from '../simulator/history/anomaly.ts'
@@ -94,15 +95,23 @@ export class ObservedHistory {
   }
 
   /**
-   * Notes a change of a topic's `replicas`. The checks use the lowest number ever requested, because a record
-   * may have been stored while the quorum was smallest.
+   * Notes a requested change of a topic. The checks use the lowest number of `replicas` ever requested, because a record
+   * may have been stored while the quorum was smallest. They use the highest number of `partitions`.
    */
-  topicAltered(topic: string, options: { readonly replicas?: number } | undefined): void {
+  topicAltered(
+    topic: string,
+    options: { readonly replicas?: number; readonly partitions?: number } | undefined,
+  ): void {
     const known = this.#topics.get(topic)
+    if (known === undefined) return
     const replicas = Number(options?.replicas)
-    if (known !== undefined && replicas >= 1 && replicas < known.replicas) {
-      this.#topics.set(topic, { ...known, replicas })
-    }
+    const partitions = Number(options?.partitions)
+    this.#topics.set(topic, {
+      ...known,
+      ...(replicas >= 1 && replicas < known.replicas && { replicas }),
+      ...(partitions > known.partitions &&
+        partitions <= limits.partitionsPerTopicMax && { partitions: Math.floor(partitions) }),
+    })
   }
 
   /** Stops checking a topic once its deletion is requested, because its records may then be gone. */

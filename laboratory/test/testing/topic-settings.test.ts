@@ -104,3 +104,16 @@ test('a program hears that a topic is closing, does not take it for its own, and
   await admin.deleteTopic(home, { force: true })
   expect(await admin.listTopics()).toMatchObject([{ topic: 'holder' }])
 })
+
+test("a test cluster's checks cover the partitions that a program adds", async () => {
+  await using cluster = await testCluster({ seed: 1, nodes: 1 })
+  const client = await cluster.connect('client')
+  const widened = topic('widened', { codec: 'text' })
+  await client.admin.createTopic(widened, { partitions: 1 })
+  await client.admin.alterTopic(widened, { partitions: 2 })
+  await client.producer().send(widened, 'a', { partition: 1 })
+  expect((await client.stream(widened, { until: 'end' }).next()).value).toMatchObject({
+    partition: 1,
+  })
+  expect(() => cluster.check()).not.toThrow()
+})

@@ -99,7 +99,7 @@ function behind(facts: GroupFacts): Finding | undefined {
   const advice =
     memberCount < lags.length
       ? `add consumers, up to one for each of the topic's ${counted(lags.length, 'partition')}, or make them faster`
-      : 'further consumers would get no partition, so make the consumers faster, or use a topic with more partitions'
+      : 'further consumers would get no partition, so make the consumers faster, or add partitions to the topic'
   return finding('too-few-members', { cause, advice, look })
 }
 
