@@ -4,7 +4,7 @@ import { inFile, type Mutant } from './mutant.ts'
 const inErrors = inFile('node/src/api/kafka-errors.ts')
 const inProduce = inFile('node/src/handlers/kafka/produce.ts')
 const inFetch = inFile('node/src/handlers/kafka/fetch.ts')
-const inReads = inFile('node/src/partition/leader/log-reads.ts')
+const inPositions = inFile('node/src/partition/leader/positions.ts')
 const inGroup = inFile('node/src/partition/kafka/classic-group.ts')
 const inMembers = inFile('node/src/partition/kafka/member-set.ts')
 const inCoordinator = inFile('node/src/partition/kafka/coordinator-service.ts')
@@ -97,7 +97,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'kafka-latest-after-gap',
     harm: 'a Kafka consumer never reaches the latest offset of a restored partition',
-    patches: [inReads('gaps.before(nextOffset)', 'nextOffset')],
+    patches: [inPositions('gaps.before(nextOffset)', 'nextOffset')],
     says: /after a restore, .* waits at .* for the end/,
   },
 ]
