@@ -41,12 +41,17 @@ export const compactionScenes: readonly Plan[] = [
     steps: [at(2_000, 'power', 300, 'node:0')],
     compaction: { ...tameCompaction, everyMs: 40, deleteRetentionMs: 0 },
   },
-  // The cluster is recovered from a surviving node that has received a snapshot, but not yet the entries after it.
+  // A majority is lost while the first node has received a snapshot, but not yet the entries after it. The seed decides
+  // whether that node is the survivor.
   {
     ...quiet,
-    settings: { ...quiet.settings, appendBytesMax: 1, inflightMessagesMax: 1 },
-    steps: [at(200, 'power', 3_500, 'node:0')],
-    compaction: tameCompaction,
+    settings: { ...quiet.settings, appendBytesMax: 1, inflightMessagesMax: 1, cacheBytesMax: 0 },
+    steps: [
+      at(200, 'power', 5_800, 'node:0'),
+      { ...at(6_000, 'delay-messages', 3_000, 'node:0'), detail: 'appends' },
+    ],
+    workload: { ...quiet.workload, durationMs: 8_500 },
+    compaction: { ...tameCompaction, everyMs: 170 },
     backup: { ...tameBackup, restores: 1, loss: losses.simultaneous },
   },
 ]

@@ -113,8 +113,11 @@ export class MajorityLoss {
         report.partitions.find(
           ({ topic, partition }) => topic === log.topic && partition === log.shard.partition,
         ) ?? report.metadata
+      // A survivor that was catching up from a snapshot may have entries that cannot be restored without the later ones.
+      const lacksCopies = reported.reason?.includes('lacks the copies') === true
       const isDue = ({ index }: EntryFacts): boolean =>
-        reported.state !== 'partial' || index === log.end.index + 1
+        !lacksCopies && (reported.state !== 'partial' || index === log.end.index + 1)
+      if (lacksCopies) this.#count('logs that lacked copies')
       const wrong = lost.find(
         (entry) => isWhole || (isDue(entry) && this.#isOnSurvivor(shard, entry)),
       )

@@ -9,6 +9,7 @@ import { kafkaGroups } from '@quorate/node/partition/parts/kafka-groups'
 import { changesOf } from '@quorate/node/partition/parts/change-codec'
 import { EntryType, parseShardKey } from '@quorate/node/storage/log/log-entry'
 import type { TopicDescription } from '@quorate/protocol'
+import { losses } from '../../simulator/plan/plan-backup.ts'
 import { type PlanKafkaTransactions, transactionTopic } from '../../simulator/plan/plan-kafka.ts'
 import { KafkaTransactionLedger } from '../checkers/kafka-transaction-ledger.ts'
 import type { ObservedRestore } from '../checkers/restore-rules.ts'
@@ -52,8 +53,11 @@ export class KafkaTransactionTraffic {
     const { cluster } = this.#stage
     const { kafka } = cluster
     const process = this.#process
-    // The policy switches the barrier on. The records have no keys, so passes must copy them all.
-    const compaction = { cleanupPolicy: 'compact', segmentMs: cluster.plan.compaction?.segmentMs }
+    // The policy switches the barrier on. The records have no keys, so passes must copy them all. A plan
+    // that loses a majority gets no passes, because a recovery cannot report a torn transaction that is already compacted.
+    const losesMajority = (cluster.plan.backup?.loss ?? losses.none) !== losses.none
+    const segmentMs = losesMajority ? undefined : cluster.plan.compaction?.segmentMs
+    const compaction = { cleanupPolicy: 'compact', segmentMs }
     const body = { partitions, replicas: cluster.plan.workload.replicas, ...compaction }
     const create = (): void =>
       process.call('create', topic, body, callOptions, () =>
