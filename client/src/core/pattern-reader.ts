@@ -5,13 +5,8 @@ import type { TimerHandle } from '@quorate/actors'
 import type { ListReply, QuorateError } from '@quorate/protocol'
 import type { ClientCore } from './client-core.ts'
 import { listMatching } from './cluster/topic-pages.ts'
-import type {
-  BatchSource,
-  FetchedBatch,
-  ReaderCore,
-  ReaderListener,
-  ReaderSettings,
-} from './reader/reader.ts'
+import type { FetchedBatch } from './reader/partition-reader.ts'
+import type { BatchSource, ReaderCore, ReaderListener, ReaderSettings } from './reader/reader.ts'
 
 export class PatternReader implements BatchSource {
   readonly #core: ClientCore

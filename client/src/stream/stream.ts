@@ -25,13 +25,9 @@ import { checkOptions, type KnownOptions } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { ClockGate } from '../core/cluster/cluster-clock.ts'
 import { PatternReader } from '../core/pattern-reader.ts'
-import type {
-  BatchSource,
-  FetchedBatch,
-  ReaderListener,
-  ReaderSettings,
-  StartFrom,
-} from '../core/reader/reader.ts'
+import type { FetchedBatch } from '../core/reader/partition-reader.ts'
+import type { BatchSource, ReaderListener, ReaderSettings } from '../core/reader/reader.ts'
+import type { StartFrom } from '../core/reader/start-finder.ts'
 import { takeBytes } from '../records/bytes.ts'
 import { isLater, isPattern, issuesText, type Key, type Topic } from '../records/topic.ts'
 import { streamRecord, type TopicRecord } from './stream-record.ts'

@@ -16,13 +16,9 @@ export type { CommitOutcome, Half } from '../core/half/half.ts'
 export type { Asked, HalfMember } from '../core/half/half-member.ts'
 export type { PendingRecord } from '../core/producer/batch.ts'
 export type { ProducerCore, ProducerSettings } from '../core/producer/producer-core.ts'
-export type {
-  FetchedBatch,
-  ReaderCore,
-  ReaderListener,
-  ReaderSettings,
-  StartFrom,
-} from '../core/reader/reader.ts'
+export type { FetchedBatch } from '../core/reader/partition-reader.ts'
+export type { ReaderCore, ReaderListener, ReaderSettings } from '../core/reader/reader.ts'
+export type { StartFrom } from '../core/reader/start-finder.ts'
 export { EncodedRecord } from '../producer/send.ts'
 export { withStoreCaller } from '../stores/caller.ts'
 export { streamRecord } from '../stream/stream-record.ts'

@@ -5,8 +5,6 @@
 import type { TimerHandle } from '@quorate/actors'
 import {
   apiSubject,
-  type BatchHeader,
-  type Chunks,
   decodeFetchReply,
   type ErrorCode,
   emptyChunks,
@@ -26,6 +24,7 @@ import type { CoreParts } from '../cluster/core-parts.ts'
 import { errorOfReply, withNeededRight } from '../cluster/reply.ts'
 import type { TopicRoute } from '../cluster/routing.ts'
 import type { WatchedRequest } from '../cluster/silence-watch.ts'
+import { type FetchedBatch, PartitionReader } from './partition-reader.ts'
 import { StartFinder, type StartSettings } from './start-finder.ts'
 
 export interface ReaderSettings extends StartSettings {
@@ -505,103 +504,6 @@ export class ReaderCore {
   }
 }
 
-/** A batch on its way from a fetch to the reader's caller. */
-export interface FetchedBatch {
-  readonly topic: string
-  readonly partition: number
-  readonly header: BatchHeader
-  readonly bytes: Chunks
-  /** Records before this offset were already delivered or were not requested. */
-  readonly fromOffset: number
-  /** Records at or after this offset were not requested. */
-  readonly endOffset: number
-}
-
-/** The reader's position in one partition, and the fetch that is in flight for it. */
-export class PartitionReader {
-  readonly topic: string
-  readonly topicId: number
-  readonly partition: number
-  readonly backoff: RetryBackoff
-  /** The offset of the next fetch, or undefined until it is found. Invariant: it never decreases. */
-  position: number | undefined
-  /** The offset at which to stop. It is undefined until it is found, and infinite without `untilEnd`. */
-  endOffset: number | undefined
-  /** Whether the request for the end offset also asks if the topic has more partitions than the route. */
-  asksForCounts = false
-  /** Whether the records that this partition had at the start are returned before those of the key's later partitions. */
-  precedesOthers = false
-  /** The end offset at the start. It is looked up only for `untilEnd` and `precedesOthers`. */
-  firstEndOffset: number | undefined
-  /** The current fetch. Replies to older fetches are dropped, so that no record is repeated. */
-  attempt: WatchedRequest | undefined
-  /** The size of the batches that have been fetched but not yet taken by the caller. */
-  bufferedBytes = 0
-  /**
-   * Whether `position` came from the cluster rather than from the caller. If so, a leader that reports a lower
-   * end offset is probably just lagging, and the fetch is retried for up to `streamStartMs`.
-   */
-  trusted = false
-  /**
-   * Whether a node has answered a request for this topic id, which proves that the topic still existed after
-   * the reader began.
-   */
-  confirmed = false
-  /** Whether a node did not know this topic id. Either the topic was deleted, or that node is lagging. */
-  unknown = false
-  /**
-   * Whether any batch has been read from this partition. Until then, a reader that starts at the earliest
-   * offset may skip records that retention has deleted.
-   */
-  begun = false
-  retryAtMs = 0
-  /** When the reader began waiting for a link to the known leader, or undefined if it is not waiting for one. */
-  inVainSinceMs: number | undefined
-  /** When the leader first reported an end offset below `position`, or undefined if it has not done so. */
-  aheadSinceMs: number | undefined
-  timer: TimerHandle | undefined
-
-  constructor(
-    { topic, topicId }: Pick<TopicRoute, 'topic' | 'topicId'>,
-    partition: number,
-    backoff: RetryBackoff,
-  ) {
-    this.topic = topic
-    this.topicId = topicId
-    this.partition = partition
-    this.backoff = backoff
-  }
-
-  get holdsOthersBack(): boolean {
-    return (
-      this.precedesOthers &&
-      (this.position ?? 0) < (this.firstEndOffset ?? Number.POSITIVE_INFINITY)
-    )
-  }
-
-  get done(): boolean {
-    const { position, endOffset } = this
-    return position !== undefined && endOffset !== undefined && position >= endOffset
-  }
-
-  /**
-   * Advances `position` past a batch. Returns the batch, or undefined if it was already read or starts at or
-   * after `endOffset`.
-   */
-  accept(header: BatchHeader, bytes: Chunks): FetchedBatch | undefined {
-    const fromOffset = this.position!
-    const endOffset = this.endOffset!
-    const nextOffset = header.baseOffset + header.lastOffsetDelta + 1
-    if (nextOffset <= fromOffset) return undefined
-    this.position = nextOffset
-    if (header.baseOffset >= endOffset) return undefined
-    this.begun = true
-    this.trusted = true
-    this.bufferedBytes += bytes.byteLength
-    return { topic: this.topic, partition: this.partition, header, bytes, fromOffset, endOffset }
-  }
-}
-
 /** Holds fetched batches in arrival order until they are taken, and counts the space left for fetches. */
 class FetchedBuffer {
   readonly #settings: ReaderSettings
@@ -645,17 +547,6 @@ class FetchedBuffer {
     )
   }
 }
-
-export type StartFrom =
-  | { readonly kind: 'earliest' | 'latest' }
-  /**
-   * Like `earliest`, but starts at offset 0 without asking the leader for the earliest offset. Unless
-   * `untilEnd` is set, the reader therefore has no deadline for starting, and can wait out an outage.
-   */
-  | { readonly kind: 'beginning' }
-  | { readonly kind: 'time'; readonly timeMs: number }
-  /** Partitions that are not named start at the earliest offset. */
-  | { readonly kind: 'offsets'; readonly offsets: ReadonlyMap<number, number> }
 
 /**
  * Decodes a fetch reply, or returns undefined if it is unreadable. A request error becomes the

@@ -4,7 +4,18 @@ import { apiSubject, type OffsetsReply, type OffsetsRequest, QuorateError } from
 import { OffsetGaps } from '@quorate/protocol/private'
 import { OffsetOutOfRangeError } from '../../common/errors.ts'
 import { type Calls, callApi } from '../cluster/calls.ts'
-import type { PartitionReader, StartFrom } from './reader.ts'
+import type { PartitionReader } from './partition-reader.ts'
+
+export type StartFrom =
+  | { readonly kind: 'earliest' | 'latest' }
+  /**
+   * Like `earliest`, but starts at offset 0 without asking the leader for the earliest offset. Unless
+   * `untilEnd` is set, the reader therefore has no deadline for starting, and can wait out an outage.
+   */
+  | { readonly kind: 'beginning' }
+  | { readonly kind: 'time'; readonly timeMs: number }
+  /** Partitions that are not named start at the earliest offset. */
+  | { readonly kind: 'offsets'; readonly offsets: ReadonlyMap<number, number> }
 
 export interface StartSettings {
   readonly topic: string

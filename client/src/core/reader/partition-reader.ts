@@ -1,0 +1,103 @@
+// The state of a reader in one partition: its position, its end and its fetch. reader.ts drives it.
+import type { TimerHandle } from '@quorate/actors'
+import type { BatchHeader, Chunks } from '@quorate/protocol'
+import type { RetryBackoff } from '../base/backoff.ts'
+import type { TopicRoute } from '../cluster/routing.ts'
+import type { WatchedRequest } from '../cluster/silence-watch.ts'
+
+/** A batch on its way from a fetch to the reader's caller. */
+export interface FetchedBatch {
+  readonly topic: string
+  readonly partition: number
+  readonly header: BatchHeader
+  readonly bytes: Chunks
+  /** Records before this offset were already delivered or were not requested. */
+  readonly fromOffset: number
+  /** Records at or after this offset were not requested. */
+  readonly endOffset: number
+}
+
+/** The reader's position in one partition, and the fetch that is in flight for it. */
+export class PartitionReader {
+  readonly topic: string
+  readonly topicId: number
+  readonly partition: number
+  readonly backoff: RetryBackoff
+  /** The offset of the next fetch, or undefined until it is found. Invariant: it never decreases. */
+  position: number | undefined
+  /** The offset at which to stop. It is undefined until it is found, and infinite without `untilEnd`. */
+  endOffset: number | undefined
+  /** Whether the request for the end offset also asks if the topic has more partitions than the route. */
+  asksForCounts = false
+  /** Whether the records that this partition had at the start are returned before those of the key's later partitions. */
+  precedesOthers = false
+  /** The end offset at the start. It is looked up only for `untilEnd` and `precedesOthers`. */
+  firstEndOffset: number | undefined
+  /** The current fetch. Replies to older fetches are dropped, so that no record is repeated. */
+  attempt: WatchedRequest | undefined
+  /** The size of the batches that have been fetched but not yet taken by the caller. */
+  bufferedBytes = 0
+  /**
+   * Whether `position` came from the cluster rather than from the caller. If so, a leader that reports a lower
+   * end offset is probably just lagging, and the fetch is retried for up to `streamStartMs`.
+   */
+  trusted = false
+  /**
+   * Whether a node has answered a request for this topic id, which proves that the topic still existed after
+   * the reader began.
+   */
+  confirmed = false
+  /** Whether a node did not know this topic id. Either the topic was deleted, or that node is lagging. */
+  unknown = false
+  /**
+   * Whether any batch has been read from this partition. Until then, a reader that starts at the earliest
+   * offset may skip records that retention has deleted.
+   */
+  begun = false
+  retryAtMs = 0
+  /** When the reader began waiting for a link to the known leader, or undefined if it is not waiting for one. */
+  inVainSinceMs: number | undefined
+  /** When the leader first reported an end offset below `position`, or undefined if it has not done so. */
+  aheadSinceMs: number | undefined
+  timer: TimerHandle | undefined
+
+  constructor(
+    { topic, topicId }: Pick<TopicRoute, 'topic' | 'topicId'>,
+    partition: number,
+    backoff: RetryBackoff,
+  ) {
+    this.topic = topic
+    this.topicId = topicId
+    this.partition = partition
+    this.backoff = backoff
+  }
+
+  get holdsOthersBack(): boolean {
+    return (
+      this.precedesOthers &&
+      (this.position ?? 0) < (this.firstEndOffset ?? Number.POSITIVE_INFINITY)
+    )
+  }
+
+  get done(): boolean {
+    const { position, endOffset } = this
+    return position !== undefined && endOffset !== undefined && position >= endOffset
+  }
+
+  /**
+   * Advances `position` past a batch. Returns the batch, or undefined if it was already read or starts at or
+   * after `endOffset`.
+   */
+  accept(header: BatchHeader, bytes: Chunks): FetchedBatch | undefined {
+    const fromOffset = this.position!
+    const endOffset = this.endOffset!
+    const nextOffset = header.baseOffset + header.lastOffsetDelta + 1
+    if (nextOffset <= fromOffset) return undefined
+    this.position = nextOffset
+    if (header.baseOffset >= endOffset) return undefined
+    this.begun = true
+    this.trusted = true
+    this.bufferedBytes += bytes.byteLength
+    return { topic: this.topic, partition: this.partition, header, bytes, fromOffset, endOffset }
+  }
+}
