@@ -30,7 +30,7 @@ const drainStepMs = 10
 export class PlainDoor {
   readonly #options: PlainDoorOptions
   /** NATS does not say who has sent a request, so all requests have this caller. */
-  readonly #caller = new ConnectedCaller('nats', 0, 'fabric')
+  readonly #caller = Object.assign(new ConnectedCaller('nats', 0, 'fabric'), { isShared: true })
   readonly #requests: PlainRequests
   /** It is defined while the node is in the queue group. */
   #unsubscribe: Unsubscribe | undefined

@@ -83,6 +83,7 @@ describe('a request to the HTTP API', () => {
       [[send, large, { connection: 'keep-alive', 'transfer-encoding': 'chunked' }], 413, 'at most'],
       [[send, { key: 'k' }], 400, 'but has none'],
       [[send, { key: 'k', value: null }], 400, 'to delete a key, set tombstone to true'],
+      [[send, { key: 'k', value: null, offset: null }], 400, 'no record field "offset"'],
       [[send, { key: 'k', value: '', tombstone: true }], 400, 'a tombstone has no value'],
       [[send, { value: 'a', valueJson: null }], 400, 'but has value and valueJson'],
       [[send, { value: { a: 1 } }], 400, 'use valueJson'],

@@ -1,6 +1,9 @@
 // Adds partitions with CreatePartitions and with `alter`, and checks what Kafka groups and older clients see afterwards.
 // ../full/node/growth.test.ts covers the client library.
 import { expect, test } from 'vitest'
+import { ConnectedCaller } from '../../src/api/caller.ts'
+import { OlderClients } from '../../src/handlers/common/older-clients.ts'
+import type { TopicMetadata } from '../../src/metadata/state.ts'
 import { MixedRig } from './mixed-rig.ts'
 import { errorIn, TopicsClient } from './topics-rig.ts'
 
@@ -73,4 +76,12 @@ test('a client that announces no feature level blocks a growth while it is conne
   })
   expect(admin.call('offsets', name, { partition: 1, at: 'latest' }).offset).toBe(1)
   expect(admin.fetch(topicId, 0, 0).error).toBeUndefined()
+})
+
+test('the standard NATS clients of a fabric do not count as clients of an earlier release', () => {
+  const [clients, topic] = [new OlderClients(), { id: 7 } as TopicMetadata]
+  clients.admit(Object.assign(new ConnectedCaller('nats', 0), { isShared: true }), topic)
+  expect(clients.countUsing(topic.id)).toBe(0)
+  clients.admit(new ConnectedCaller('nats', 1), topic)
+  expect(clients.countUsing(topic.id)).toBe(1)
 })

@@ -85,10 +85,17 @@ interface Entry {
   askedMs: number
   /** The highest partition that somebody needs although the route lacks it. */
   expected: number | undefined
+  /** The number of consecutive requests with `expected` that have failed. */
+  expectedMisses: number
 }
 
 /** How many consecutive replies must say that a topic is unknown before the client believes it. */
 const unknownRepliesNeeded = 2
+/**
+ * After this many failures, the client accepts a route from a node that has not caught up. Catching up needs a quorum of
+ * the metadata log, and one wrong partition number must not block a whole topic while there is none.
+ */
+const expectedMissesMax = 3
 
 export class RouteTable {
   readonly #environment: CoreEnvironment
@@ -106,6 +113,13 @@ export class RouteTable {
 
   route(topic: string): TopicRoute | undefined {
     return this.#entries.get(topic)?.route
+  }
+
+  /** Returns the route unless it is older than `routeAgeMs`, in which case it may lack added partitions. */
+  recentRoute(topic: string): TopicRoute | undefined {
+    const { host, limits } = this.#environment
+    const entry = this.#entries.get(topic)
+    return entry && host.monotonicMs() - entry.askedMs < limits.routeAgeMs ? entry.route : undefined
   }
 
   leader(topicId: number, partition: number): Leader | undefined {
@@ -211,6 +225,7 @@ export class RouteTable {
         createdUntilMs: 0,
         askedMs: 0,
         expected: undefined,
+        expectedMisses: 0,
       }
       this.#entries.set(topic, entry)
     }
@@ -246,6 +261,9 @@ export class RouteTable {
         const error = reply === undefined ? undefined : errorOfReply(reply)
         const body =
           reply === undefined || error !== undefined ? undefined : parseJson(reply.payload)
+        entry.expectedMisses =
+          partition !== undefined && body === undefined ? entry.expectedMisses + 1 : 0
+        if (entry.expectedMisses >= expectedMissesMax) entry.expected = undefined
         if (error === undefined || error.retriable) this.#replied(entry, body, partition)
         else if (error.code !== 'QUORATE_UNKNOWN_TOPIC') this.#failed(entry, error)
         // A producer has asked for the route in the meantime. Do not fail, because a request on its behalf

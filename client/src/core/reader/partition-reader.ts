@@ -60,6 +60,10 @@ export class PartitionReader {
   /** When the leader first reported an end offset below `position`, or undefined if it has not done so. */
   aheadSinceMs: number | undefined
   timer: TimerHandle | undefined
+  /** The end offset according to the latest fetch reply. */
+  #seenEndOffset: number | undefined
+  /** Whether `firstEndOffset` comes from fetch replies, because it was not looked up at the start. */
+  #usesSeenEnd = false
 
   constructor(
     { topic, topicId }: Pick<TopicRoute, 'topic' | 'topicId'>,
@@ -70,6 +74,22 @@ export class PartitionReader {
     this.topicId = topicId
     this.partition = partition
     this.backoff = backoff
+  }
+
+  /** Makes the records that this partition is known to have come before those of a partition that was just added. */
+  precedeOthers(): void {
+    if (this.precedesOthers) return
+    this.precedesOthers = true
+    this.#usesSeenEnd = true
+    this.firstEndOffset = this.#seenEndOffset
+  }
+
+  /** Notes the end offset in a fetch reply. It is undefined if the reply had no records, so the reader is at the end. */
+  sawEnd(endOffset: number | undefined): void {
+    this.#seenEndOffset = endOffset ?? this.position
+    // The reported end may lie behind a gap, which the position does not pass until a record follows it.
+    if (this.#usesSeenEnd && (this.firstEndOffset === undefined || endOffset === undefined))
+      this.firstEndOffset = this.#seenEndOffset
   }
 
   get holdsOthersBack(): boolean {

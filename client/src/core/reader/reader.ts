@@ -111,7 +111,7 @@ export class ReaderCore {
     // Start in the next event loop iteration, so that no listener is called before the
     // constructor has returned.
     host.nextTurn(() => {
-      const route = parts.routing.route(settings.topic)
+      const route = parts.routing.recentRoute(settings.topic)
       // The cached route may be stale: the topic may have grown, or have been created again.
       for (const number of settings.partitions ?? []) parts.routing.expect(settings.topic, number)
       if (route === undefined || this.#missing(route) !== undefined) this.wakeTopic(settings.topic)
@@ -239,12 +239,17 @@ export class ReaderCore {
     for (const reader of added) this.#resolve(reader)
   }
 
-  /** Adds the partitions that the topic has gained since the reader began. They start at offset 0. */
+  /** Adds the partitions that the route has gained since the reader began. They start at offset 0, unless one is given. */
   #addWhileReading(partitionCounts: readonly number[]): void {
-    for (const reader of this.#add(partitionCounts)) {
-      reader.position = 0
+    const { from, key } = this.#settings
+    const earlier = this.#partitions ?? []
+    const added = this.#add(partitionCounts)
+    for (const reader of added) {
+      reader.position =
+        (from.kind === 'offsets' ? from.offsets.get(reader.partition) : undefined) ?? 0
       reader.endOffset = Number.POSITIVE_INFINITY
     }
+    if (key !== undefined && added.length > 0) for (const reader of earlier) reader.precedeOthers()
   }
 
   /** Creates and returns the partition readers that are still missing. */
@@ -426,6 +431,8 @@ export class ReaderCore {
       return
     }
     reader.aheadSinceMs = undefined
+    if (reply !== undefined)
+      reader.sawEnd(reader.position === before ? undefined : reply.highWatermark)
     const { probe } = this.#parts.environment
     if (probe.provoke('client.route-needless')) {
       this.#parts.routing.refresh(this.#settings.topic, 'read')

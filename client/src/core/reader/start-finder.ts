@@ -48,9 +48,10 @@ export class StartFinder {
     reader.position = given
     reader.endOffset = this.#settings.untilEnd ? undefined : Number.POSITIVE_INFINITY
     reader.firstEndOffset = undefined
+    const asksForEnd = reader.endOffset === undefined || reader.precedesOthers
     let failed = false
     const check = () => {
-      if (reader.precedesOthers && reader.firstEndOffset === undefined) return
+      if (asksForEnd && reader.firstEndOffset === undefined) return
       if (reader.position !== undefined && reader.endOffset !== undefined) done()
     }
     const ask = (at: OffsetsRequest['at'], found: (offset: number, gaps: OffsetGaps) => void) => {
@@ -71,7 +72,7 @@ export class StartFinder {
         reader.position = offset
       })
     }
-    if (reader.endOffset === undefined || reader.precedesOthers) {
+    if (asksForEnd) {
       ask('latest', (endOffset, gaps) => {
         reader.firstEndOffset = endOffset
         if (!this.#settings.untilEnd) return

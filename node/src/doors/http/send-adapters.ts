@@ -196,7 +196,7 @@ function headerKey({ idempotencyKey: header }: ReceivedRequest): string | undefi
 /** `key` is the idempotency key that the header gives the record. */
 function* recordOf(fields: unknown, key: string | undefined): Steps<SendRecord> {
   if (!isJsonObject(fields)) throw invalid(mustBe('a record', 'an object', fields))
-  const wasRead = fields['offset'] !== undefined
+  const wasRead = typeof fields['offset'] === 'number'
   if (fields['truncated'] || fields['large']) {
     throw invalid('this record was read without its whole value, so it cannot be sent as it is')
   }

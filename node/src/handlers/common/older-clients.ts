@@ -16,7 +16,8 @@ export class OlderClients {
    * for the topic. Otherwise it notes that an older client uses the topic.
    */
   admit(caller: Caller, topic: TopicMetadata | undefined): QuorateError | undefined {
-    const isOlder = caller.door === 'nats' && (caller.clientLevel ?? 0) < kafkaLevel
+    const isOlder =
+      caller.door === 'nats' && !caller.isShared && (caller.clientLevel ?? 0) < kafkaLevel
     if (!isOlder || topic === undefined) return undefined
     if (topic.growths !== undefined) {
       const detail = `partitions were added to ${topic.name}, and this client would miss their records; upgrade the client`

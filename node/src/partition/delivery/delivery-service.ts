@@ -329,7 +329,10 @@ export class DeliveryService implements LeaderService, LedPartition {
     else {
       const topic = this.#node.metadata().topicById(record.topicId)
       const { length } = required(topic, 'the topic of a group exists').partitions
-      const delivery = new GroupDelivery(this, record, this.#node.rosterOf(id), length, isNew)
+      // The metadata lacks the topic, or its latest partitions, while it is reloaded from disk.
+      const count = (): number =>
+        Math.max(length, this.#node.metadata().topicById(record.topicId)?.partitions.length ?? 0)
+      const delivery = new GroupDelivery(this, record, this.#node.rosterOf(id), count, isNew)
       this.#groups.set(id, delivery)
       if (delivery.unmoved > 0) this.#mover.add(id)
     }

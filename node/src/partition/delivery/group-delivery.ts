@@ -62,8 +62,6 @@ import type { Roster } from './roster.ts'
 
 export class GroupDelivery implements SelectedGroup, LedGroup {
   readonly partition: number
-  /** The number of partitions of the topic. */
-  readonly partitions: number
   readonly term: number
   readonly writer: CursorWriter
   readonly batches: PartitionBatches
@@ -78,6 +76,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   isCounting = false
   readonly #led: DeliveryService
   readonly #roster: Roster
+  readonly #countPartitions: () => number
   readonly #report: GroupReport
   #cursor: Cursor
   /** The applied index at which `#cursor` was looked up. */
@@ -105,14 +104,14 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     led: DeliveryService,
     group: GroupRecord,
     roster: Roster,
-    partitions: number,
+    countPartitions: () => number,
     isNew: boolean,
   ) {
     const { host, clock, probe } = led.leadership
     this.#led = led
     this.#roster = roster
     this.partition = group.topicId === host.shard.topicId ? host.shard.partition : replayPartition
-    this.partitions = partitions
+    this.#countPartitions = countPartitions
     this.term = host.term
     this.writer = led.writer
     this.batches = led.batches
@@ -147,6 +146,10 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
       this.#cursor = this.#appliedCursor() ?? this.#cursor
     }
     return this.#cursor
+  }
+  /** The current number of partitions of the topic. */
+  get partitions(): number {
+    return this.#countPartitions()
   }
   get endOffset(): number {
     return this.#led.leadership.machine.nextOffset

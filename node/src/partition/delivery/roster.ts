@@ -33,7 +33,13 @@ export class Roster {
   readonly #due: (roster: Roster) => void
   /** The partitions that may have records to hand out, in the order in which they are asked. */
   readonly #offering = new Set<GroupDelivery>()
-  #owners: { readonly among: readonly Member[]; readonly all: readonly Member[] } | undefined
+  #owners:
+    | {
+        readonly among: readonly Member[]
+        readonly partitions: number
+        readonly all: readonly Member[]
+      }
+    | undefined
 
   constructor(due: (roster: Roster) => void) {
     this.#due = due
@@ -109,8 +115,13 @@ export class Roster {
   #ownersOf({ group, partitions }: GroupDelivery, present: readonly Member[]): readonly Member[] {
     const among = present.filter(({ recipient }) => recipient.process !== undefined)
     const before = this.#owners?.among
-    if (before?.length !== among.length || among.some((member, at) => member !== before[at])) {
-      this.#owners = { among, all: owners(among, group.topicId, partitions) }
+    const hasGrown = this.#owners?.partitions !== partitions
+    if (
+      hasGrown ||
+      before?.length !== among.length ||
+      among.some((member, at) => member !== before[at])
+    ) {
+      this.#owners = { among, partitions, all: owners(among, group.topicId, partitions) }
     }
     return this.#owners!.all
   }

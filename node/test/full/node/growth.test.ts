@@ -26,7 +26,7 @@ test('a group, a running stream and a later reader all get the records of added 
       ({ value }) => void handled.push(value),
     )
     const stream = client.stream(jobs, { from: 'latest' })
-    await stream.ready
+    await stream.ready()
     const reading = (async () => {
       for await (const { value } of stream) if (streamed.push(value) === 3) break
     })()
@@ -156,3 +156,68 @@ test('a node that is younger than the topic hosts added partitions, and keeps th
   expect(client.produce('t', 'b', { 'q-partition': `${partition}` }).offset).toBe(1)
   expect(cluster.defects).toEqual([])
 })
+
+test('a group that is ordered by partition spreads added partitions over its members', () =>
+  withJobs(1, async (scene) => {
+    const { client } = scene
+    const memberOf = new Map<number, number>()
+    for (const member of [0, 1, 2, 3]) {
+      const options = { group: 'g', orderBy: 'partition' } as const
+      await client.consume(jobs, options, ({ partition }) => void memberOf.set(partition, member))
+    }
+    await scene.send('a')
+    await scene.until(() => memberOf.size === 1)
+    memberOf.clear()
+    await client.admin.alterTopic(jobs, { partitions: 4 })
+    for (const partition of [0, 1, 2, 3]) await client.producer().send(jobs, 'b', { partition })
+    await scene.until(() => memberOf.size === 4)
+    expect(new Set(memberOf.values()).size).toBe(4)
+  }))
+
+test('a stream by key returns its backlog first, although the key moves while it reads', () =>
+  withJobs(1, async (scene) => {
+    const { client } = scene
+    const producer = client.producer()
+    for (let at = 0; at < 12; at += 1)
+      await producer.send(jobs, 'o'.repeat(30_000), { key: moving })
+    const stream = client.stream(jobs, { key: moving, maxBufferedBytes: 65_536 })
+    let letters = (await stream.next()).value!.value[0]!
+    await client.admin.alterTopic(jobs, { partitions: 3 })
+    await producer.send(jobs, 'n', { key: moving, partition: 2 })
+    while (letters.length < 13) letters += (await stream.next()).value!.value[0]
+    expect(letters).toBe(`${'o'.repeat(12)}n`)
+  }))
+
+test('a stream that begins with an outdated route starts added partitions where it was told', () =>
+  withJobs(1, async (scene) => {
+    const { client, cluster } = scene
+    await scene.send('a')
+    await scene.sleep(2000)
+    const events = vi.spyOn(NatsDoor.prototype, 'pushEvent').mockImplementation(() => {})
+    onTestFinished(() => events.mockRestore())
+    const admin = cluster.client('n1')
+    const send = (partition: number, value: string): void =>
+      admin.produce(jobs.name, JSON.stringify(value), { 'q-partition': `${partition}` })
+    admin.call('alter', jobs.name, { partitions: 2 })
+    for (const value of 'bc') send(1, value)
+    const given = client.stream(jobs, { from: { offsets: { 0: 1, 1: 1 } } })
+    expect((await given.next()).value!.value).toBe('c')
+    await given.return()
+
+    await scene.sleep(15_000)
+    admin.call('alter', jobs.name, { partitions: 3 })
+    send(2, 'd')
+    await scene.sleep(31_000)
+    const latest = client.stream(jobs, { from: 'latest' })
+    await latest.ready()
+    send(2, 'e')
+    expect((await latest.next()).value!.value).toBe('e')
+  }))
+
+test('a send to a partition that does not exist is refused while the metadata has no quorum', () =>
+  withJobs(3, async (scene) => {
+    const producer = scene.client.producer()
+    await producer.send(jobs, 'a')
+    for (const node of ['n2', 'n3']) scene.cluster.crash(node)
+    await expect(producer.send(jobs, 'b', { partition: 99 })).rejects.toThrow('has no partition 99')
+  }))
