@@ -5,8 +5,11 @@ import { once } from 'node:events'
 
 const commands: readonly string[] = ['biome check', 'tsc -b', 'node scripts/tidy.ts']
 
+/** The compiler is a Go program. It needs a fifth less CPU time if it collects garbage less often. */
+const env = { GOGC: '400', GOMEMLIMIT: '4GiB', ...process.env }
+
 async function passes(command: string): Promise<boolean> {
-  const child = spawn(`${command} 2>&1`, { shell: true, stdio: ['ignore', 'pipe', 'inherit'] })
+  const child = spawn(`${command} 2>&1`, { env, shell: true, stdio: ['ignore', 'pipe', 'inherit'] })
   const [output, [exitCode]] = await Promise.all([child.stdout.toArray(), once(child, 'close')])
   process.stdout.write(Buffer.concat(output))
   if (exitCode !== 0) console.error(`\`${command}\` failed.`)
