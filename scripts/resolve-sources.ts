@@ -18,6 +18,9 @@ const hasPreload = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ').
 /** The file that replaces the command's sources in some tests. See testing/bundle-command.ts. */
 const bundle = hasPreload ? undefined : process.env['COMMAND_BUNDLE']
 
+/** The folder of the bundle, all of whose files are ES modules. */
+const bundleFolder = `${clone}node_modules/.cache/command/`
+
 registerHooks({
   resolve(specifier, context, nextResolve) {
     if (bundle && specifier === `${clone}cli/src/main.ts`)
@@ -27,9 +30,10 @@ registerHooks({
       return nextResolve(specifier, context)
     const parent = parentURL.slice(clone.length)
     if (specifier.startsWith('.')) {
-      if (!specifier.endsWith('.ts')) return nextResolve(specifier, context)
+      const isSource = specifier.endsWith('.ts')
+      if (!isSource && !parentURL.startsWith(bundleFolder)) return nextResolve(specifier, context)
       const url = new URL(specifier, parentURL).href
-      return { url, format: 'module-typescript', shortCircuit: true }
+      return { url, format: isSource ? 'module-typescript' : 'module', shortCircuit: true }
     }
     const workspace = sourcePath.exec(parent)?.[1]
     if (workspace === undefined) return nextResolve(specifier, context)
