@@ -93,6 +93,7 @@ export {
 } from './feature-levels.ts'
 export { groupMember, groupPartition, type JoinBody, unhandledCounts } from './group-bodies.ts'
 export { groupBy } from './group-by.ts'
+export { hex32 } from './hex.ts'
 export {
   type DemoLoadState,
   type HttpRoute,

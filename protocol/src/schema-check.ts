@@ -144,7 +144,7 @@ function readFields(schema: JsonSchema, given: JsonObject): JsonObject | Mismatc
     kept.push([name, result])
   }
   // Unlike an assignment, `fromEntries` keeps a header that is named __proto__.
-  const fields = Object.fromEntries(kept)
+  const fields = kept.length === 0 ? {} : Object.fromEntries(kept)
   for (const name in properties) {
     const field = properties[name]!
     const value = given[name]
@@ -211,10 +211,7 @@ const spelledNamesMax = 100
  * to change. Other unknown fields are ignored, because a newer client may send more.
  */
 function checkSpelling(place: string, given: JsonObject, schema: JsonSchema): void {
-  const fields = [schema, ...(schema.anyOf ?? [])].flatMap((each) =>
-    Object.entries(each.properties ?? {}),
-  )
-  const known = new Map(fields.filter(([, field]) => field.checkSpelling !== false))
+  const known = knownFields(schema)
   for (const name of Object.keys(given).slice(0, spelledNamesMax)) {
     // A `topic` field in the body is not a typo: it harmlessly repeats the topic that the subject names.
     if (name === 'topic') continue
@@ -226,6 +223,21 @@ function checkSpelling(place: string, given: JsonObject, schema: JsonSchema): vo
       throw new QuorateError('QUORATE_INVALID_REQUEST', detail)
     }
   }
+}
+
+const fieldsOfSchemas = new WeakMap<JsonSchema, ReadonlyMap<string, JsonSchema>>()
+
+/** Returns the fields whose misspellings are refused, by name. The result is cached, because every request needs it. */
+function knownFields(schema: JsonSchema): ReadonlyMap<string, JsonSchema> {
+  let known = fieldsOfSchemas.get(schema)
+  if (known === undefined) {
+    const fields = [schema, ...(schema.anyOf ?? [])].flatMap((each) =>
+      Object.entries(each.properties ?? {}),
+    )
+    known = new Map(fields.filter(([, field]) => field.checkSpelling !== false))
+    fieldsOfSchemas.set(schema, known)
+  }
+  return known
 }
 
 function isObject(value: unknown): value is JsonObject {

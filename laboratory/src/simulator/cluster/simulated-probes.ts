@@ -25,7 +25,7 @@ const works: ReadonlyMap<string, WorkName> = new Map(
 
 export class SimulatedProbes {
   readonly #random: Random
-  readonly #on: ReadonlySet<string>
+  readonly #on: readonly string[]
   readonly #met = new Map<string, number>()
   /** How many times each background job has started, by node. */
   readonly #begun = new Map<string, Map<WorkName, number>>()
@@ -33,17 +33,20 @@ export class SimulatedProbes {
 
   constructor(plan: Plan, random: Random) {
     this.#random = random
-    this.#on = new Set(sitesOf(plan))
+    this.#on = sitesOf(plan)
   }
 
   /** Returns the probe for the node or client that is named `owner`. */
   of(owner: string): Probe {
+    // Building and hashing a purpose costs more than drawing the number, so each is built only once.
+    const purposes = new Map(this.#on.map((site) => [site, `${owner}/probe/${site}`]))
     return {
       reached: (branch) => this.#count(branch),
       provoke: (site) => {
         const work = works.get(site)
         if (work !== undefined) this.#begins(owner, work)
-        return this.#on.has(site) && this.#fires(owner, site)
+        const purpose = purposes.get(site)
+        return purpose !== undefined && this.#fires(site, purpose)
       },
     }
   }
@@ -66,9 +69,9 @@ export class SimulatedProbes {
     this.#begun.set(node, counts.set(work, (counts.get(work) ?? 0) + 1))
   }
 
-  #fires(owner: string, site: string): boolean {
+  #fires(site: string, purpose: string): boolean {
     if (this.#stopped) return false
-    if (this.#random.integer(`${owner}/probe/${site}`, provokeOneIn(site)) !== 0) return false
+    if (this.#random.integer(purpose, provokeOneIn(site)) !== 0) return false
     this.#count(site)
     return true
   }

@@ -89,12 +89,17 @@ export class MessageFaults {
 
   /** Creates the hook that applies the fault rules to the messages that one process of `node` receives. */
   tap(node: string, owner: EventOwner): MeshTap {
+    const routes = new Map<string, Route>()
     return {
       received: (from, item, deliver) => {
-        const path = `${from}>${node}`
-        this.#latest.set(path, { deliver, owner })
+        let route = routes.get(from)
+        if (route === undefined) {
+          route = { from, to: node, path: `${from}>${node}`, owner }
+          routes.set(from, route)
+        }
+        this.#latest.set(route.path, { deliver, owner })
         if (this.#rules.size === 0) deliver(item)
-        else this.#receive({ from, to: node, path, owner }, item, deliver)
+        else this.#receive(route, item, deliver)
       },
     }
   }

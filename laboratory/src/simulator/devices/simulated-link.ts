@@ -303,7 +303,7 @@ export class SimulatedLink implements NetworkLink {
     let start = 0
     while (start < bytes.byteLength && this.#reads()) {
       const end = start + this.#pieceBytes(bytes.byteLength - start)
-      this.#pass(bytes.subarray(start, end))
+      this.#pass(end - start === bytes.length ? bytes : bytes.subarray(start, end))
       start = end
     }
   }

@@ -15,9 +15,9 @@ export class SparseBytes {
 
   /** Fills `into` with the bytes from `position` on. */
   read(into: Uint8Array, position: number): void {
-    const stored = this.#stored.subarray(position, position + into.byteLength)
+    const stored = this.#stored.subarray(position, position + into.length)
     into.set(stored)
-    into.fill(0, stored.byteLength)
+    if (stored.length < into.length) into.fill(0, stored.length)
   }
 
   /** Returns a copy of a range. */

@@ -7,6 +7,7 @@
 //   numbers   = page:uint64 count:uint8 *(slot:uint16 bucket:uint16)
 //   cancelled = hash time:uint64
 
+import { hex32 } from '@quorate/protocol/private'
 import { invariant, required } from '../../observe/invariants.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import { hasExpiredCancellation } from './delays.ts'
@@ -38,8 +39,13 @@ function nameOf(hash: string): Name {
 
 /** Returns the stored bits of a name as 32 hexadecimal digits, of which the last four are zeros. */
 function keyOf([bucket, high, low]: Name): string {
-  const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0')
-  return [hex(bucket, 4), hex(high, 12), hex(low, 12), '0000'].join('')
+  const words = [
+    (bucket << 16) | Math.floor(high / 2 ** 32),
+    high,
+    Math.floor(low / 2 ** 16),
+    low << 16,
+  ]
+  return words.map(hex32).join('')
 }
 
 /**

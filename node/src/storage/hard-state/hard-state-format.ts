@@ -13,6 +13,7 @@ import type { WalIdentity } from '../log-files/wal-file.ts'
 import { blockBytes, readHex, writeHex } from '../log-files/wal-format.ts'
 
 export const slotBytes = 512
+const emptySlot = new Uint8Array(slotBytes)
 export const pairBytes = 2 * slotBytes
 /**
  * The hard-state files grow by this many pairs of slots at a time. The new space is filled with
@@ -125,24 +126,13 @@ function writeReplica(view: DataView, record: HardStateRecord): void {
 
 /** Returns `empty` for a slot that is all zeros, and `bad` for one that is torn or damaged. */
 export function decodeSlot(bytes: Uint8Array): Slot | 'empty' | 'bad' {
+  if (bytes[0] === 0 && Buffer.compare(bytes, emptySlot) === 0) return 'empty'
   const view = viewOf(bytes)
-  if (view.getUint32(0) === 0 && isZero(bytes)) return 'empty'
   const crc = crc32c(bytes.subarray(8, slotBytes))
   if (view.getUint32(0) !== slotMagic || view.getUint32(4) !== crc) return 'bad'
   const content = decodeContent(view)
   if (content === undefined) return 'bad'
   return { sequence: readUint64(view, 16), previousCrc: view.getUint32(12), content, crc }
-}
-
-/**
- * Returns true if all bytes are zero. It uses a plain loop for speed, because start-up checks
- * hundreds of unused slots.
- */
-function isZero(bytes: Uint8Array): boolean {
-  for (let position = 0; position < bytes.byteLength; position += 1) {
-    if (bytes[position] !== 0) return false
-  }
-  return true
 }
 
 function decodeContent(view: DataView): SlotContent | undefined {

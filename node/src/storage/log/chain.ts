@@ -3,6 +3,7 @@
 // differs between replicas, so equal hashes mean equal logs. It detects faults, but not deliberate
 // tampering. It is part of the stored format, and golden vectors in the tests keep it from
 // changing.
+import { hex32 } from '@quorate/protocol/private'
 import type { Chain, LogPoint } from '@quorate/raft'
 
 export const emptyChain: Chain = { high: 0, low: 0 }
@@ -59,7 +60,7 @@ export function sameChain(one: Chain, other: Chain): boolean {
 
 /** Formats a chain hash as 16 hex digits. */
 export function chainText(chain: Chain): string {
-  return hex(chain.high) + hex(chain.low)
+  return hex32(chain.high) + hex32(chain.low)
 }
 
 /** Parses a chain hash. Returns undefined unless the text is 16 lowercase hex digits. */
@@ -91,8 +92,4 @@ function finish(value: number): number {
   mixed ^= mixed >>> 13
   mixed = Math.imul(mixed, 0xc2b2_ae35)
   return mixed ^ (mixed >>> 16)
-}
-
-function hex(lane: number): string {
-  return lane.toString(16).padStart(8, '0')
 }
