@@ -4,8 +4,8 @@
 // everything.
 
 import type { DelayedSendResult } from '@quorate/client'
-import type { ShardId } from '@quorate/node/storage/log/log-entry'
 import { limits } from '@quorate/node/limits/limits'
+import type { ShardId } from '@quorate/node/storage/log/log-entry'
 import { QuorateError, type TopicSummary } from '@quorate/protocol'
 import { checkHistory } from '../simulator/checkers/check-history.ts'
 import type { AnomalyName } from '../simulator/history/anomaly.ts'

@@ -9,6 +9,7 @@ import { type FaultRow, faultTable } from './fault-table.ts'
 import { fewer, type Piece } from './fewer.ts'
 import type { Plan, PlanSettings, Step, WorkloadSettings } from './plan.ts'
 import { tameBackup } from './plan-backup.ts'
+import { tameCompaction } from './plan-compaction.ts'
 import { tameGroup } from './plan-consumers.ts'
 import { tameFabric } from './plan-fabric.ts'
 import {
@@ -18,7 +19,6 @@ import {
   tameMembers,
   tameVersion,
 } from './plan-features.ts'
-import { tameCompaction } from './plan-compaction.ts'
 import { tameGrowth } from './plan-growth.ts'
 import { tameKafka } from './plan-kafka.ts'
 import { limitNames, type PlanLimitName } from './plan-limits.ts'
