@@ -1,7 +1,7 @@
 import { type BatchHeader, decodeWriteRequest, leaderEventSubject } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { RetryBackoff } from '../src/core/base/backoff.ts'
-import { PartitionReader } from '../src/core/reader/reader.ts'
+import { PartitionReader } from '../src/core/reader/partition-reader.ts'
 import { topic } from '../src/records/topic.ts'
 import type { FakeRequest } from './support/fake-node.ts'
 import { refusal } from './support/refusal.ts'
