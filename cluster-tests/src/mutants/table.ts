@@ -11,6 +11,7 @@ import { groupMutants } from './group-mutants.ts'
 import { growthMutants } from './growth-mutants.ts'
 import { heldMutants } from './held-mutants.ts'
 import { kafkaMutants } from './kafka-mutants.ts'
+import { kafkaTransactionMutants } from './kafka-transaction-mutants.ts'
 import { lifeMutants } from './life-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { nodeMutants } from './node-mutants.ts'
@@ -33,6 +34,7 @@ export const mutants: readonly Mutant[] = [
   ...zoneMutants,
   ...backupMutants,
   ...kafkaMutants,
+  ...kafkaTransactionMutants,
   ...growthMutants,
 ]
 

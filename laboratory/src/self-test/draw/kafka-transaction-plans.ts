@@ -62,22 +62,21 @@ function scene(
 
 export const kafkaTransactionScenes: readonly Plan[] = [
   // Many requests arrive after their producer has given up on them, during a later transaction.
-  scene({ ids: 6, everyMs: 10, abortPerMille: 100 }, oftenLate, [], slowDisks),
+  scene({ ids: 10, everyMs: 10, abortPerMille: 100 }, oftenLate, [], slowDisks),
   // Producers fence each other and outlast their deadlines, while the leaderships move.
   scene(
-    { ids: 4, rivals: 4, everyMs: 150, timeoutMs: 700, abortPerMille: 0, stallPerMille: 50 },
-    oftenLate,
+    { ids: 8, rivals: 8, everyMs: 150, timeoutMs: 600, abortPerMille: 0, stallPerMille: 400 },
+    {},
     [at(4_000, 'transfer-storm', 1_000)],
-    slowDisks,
   ),
   // Backups are taken in the middle of transactions, and one is restored.
   scene({}, {}, [], {
     backup: { ...tameBackup, everyMs: 1_000, restores: 1 },
-    workload: { ...workload, durationMs: 3_000 },
-  }),
-  // The cluster is recovered from a surviving node, some of whose logs lag.
-  scene({ ids: 4, abortPerMille: 0 }, {}, [], {
-    backup: { ...tameBackup, restores: 1, lagMs: 1_500, loss: losses.simultaneous },
     workload: { ...workload, durationMs: 2_000 },
+  }),
+  // The cluster is recovered from a node that has the log of the coordinator, but not those of all participants.
+  scene({ ids: 4, everyMs: 100, abortPerMille: 0 }, {}, [], {
+    backup: { ...tameBackup, restores: 1, lagMs: 500, loss: losses.simultaneous },
+    workload: { ...workload, durationMs: 1_000, replicas: 1 },
   }),
 ]

@@ -18,7 +18,7 @@ const transactionFields = {
   timeoutMs: s.between(100, 300_000),
   /** How many of every 1,000 transactions are aborted by their producer. */
   abortPerMille: s.between(0, 1_000),
-  /** How many of every 1,000 transactions pause for about as long as their timeout. */
+  /** How many of every 1,000 steps of a transaction are followed by a pause of up to about its timeout. */
   stallPerMille: s.between(0, 1_000),
 }
 

@@ -77,7 +77,7 @@ export class SimulatedTransactionalProducer {
     if (!this.#hasEpoch && !(yield* this.#initialize())) return false
     const attempt = this.#ledger.begin(this.#identity)
     const status = yield* this.#fill(attempt)
-    if (this.#happens('stall', this.#plan.stallPerMille))
+    if (this.#happens('stall', this.#plan.stallPerMille / 4))
       yield* sleep(this.#plan.timeoutMs - 50 + client.draw('stall-for', 100))
     const committed = status === 'NONE' && !this.#happens('abort', this.#plan.abortPerMille)
     attempt.state = committed ? 'committing' : 'aborted'
@@ -136,6 +136,9 @@ export class SimulatedTransactionalProducer {
           ...fenced,
         )
       })
+      // A producer that pauses here can wake up as a zombie, while its successor has added the same partition.
+      if (this.#happens('stall', this.#plan.stallPerMille))
+        yield* sleep(client.draw('stall-for', this.#plan.timeoutMs))
       const status = added === 'NONE' ? yield* this.#produce(attempt, partition) : added
       if (status === 'NONE') continue
       this.#hasEpoch = false
@@ -146,7 +149,10 @@ export class SimulatedTransactionalProducer {
     return sendsOffset ? yield* this.#sendOffset(attempt) : 'NONE'
   }
 
-  /** Sends up to three batches in pipelined requests. With none, the partition gets an empty share. */
+  /**
+   * Sends up to three batches in pipelined requests. With none, the partition gets an empty share. It repeats
+   * a batch even after it was fenced, as a zombie with more batches in its queue would.
+   */
   *#produce(attempt: KafkaAttempt, partition: number): Task<KafkaStatus> {
     const client = this.#client
     let pending = Array.from({ length: client.draw('batches', 4) }, (): TransactionalBatch => {
@@ -166,7 +172,6 @@ export class SimulatedTransactionalProducer {
       const statuses = yield* all(
         pending.map((batch) => this.#send(connection, attempt, partition, batch)),
       )
-      if (statuses.includes('INVALID_PRODUCER_EPOCH')) return 'INVALID_PRODUCER_EPOCH'
       pending = pending.filter((_batch, at) => statuses[at] !== 'NONE')
     }
     return pending.length === 0 ? 'NONE' : 'REQUEST_TIMED_OUT'
@@ -204,7 +209,10 @@ export class SimulatedTransactionalProducer {
       'NOT_ENOUGH_REPLICAS',
       'INVALID_PRODUCER_EPOCH',
     ]
+    // Once a batch has been refused for its epoch, the next ones have a gap before them.
+    if (!this.#hasEpoch) handled.push('OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID')
     const status = client.leaderStatus('Produce', result?.errorCode, ...handled)
+    if (status === 'INVALID_PRODUCER_EPOCH') this.#hasEpoch = false
     if (result !== undefined && status === 'NONE')
       for (const [at, record] of records.entries()) record.provisional = result.baseOffset + at
     return status
