@@ -161,8 +161,13 @@ function problemText({ kind, problem, lacking, having }: ReportedTransaction): s
     case 'torn':
       return `was committed, but its records for ${lacks} are lost`
     case 'repeated': {
-      if (kind === 'kafka-transaction')
-        return `has its records in ${has || 'no partition'}, but its commit and its offsets are lost, so its input is processed again`
+      if (kind === 'kafka-transaction') {
+        const partly =
+          lacking.length > 1
+            ? `, and may have lost records for ${placesText(lacking.slice(1))}`
+            : ''
+        return `has its records in ${has || 'no partition'}${partly}; its commit is lost, so input whose offsets it committed is processed again`
+      }
       const effect = isMove
         ? 'the group may receive these records again'
         : 'any records for that partition are lost, and a message that it acknowledged is delivered again'

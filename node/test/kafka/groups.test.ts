@@ -197,13 +197,13 @@ describe('on one node', () => {
     const scene = new Scene(1)
     const consumer = scene.consumer()
     expect(
-      consumer.client.request('FindCoordinator', { keyType: 1, coordinatorKeys: ['t'] })
+      consumer.client.request('FindCoordinator', { keyType: 2, coordinatorKeys: ['t'] })
         .coordinators,
     ).toMatchObject([
       {
         key: 't',
-        errorCode: errors.CLUSTER_AUTHORIZATION_FAILED,
-        errorMessage: expect.stringContaining('transactions are not served'),
+        errorCode: errors.INVALID_REQUEST,
+        errorMessage: expect.stringContaining('key type 2 are not served'),
       },
     ])
     for (const name of ['', 'g'.repeat(256)])

@@ -1,6 +1,6 @@
 // Tests Kafka transactions through the Kafka door of a simulated node. Guarantees 84, 85 and 86.
 
-import { readBatchHeader, validateBatch } from '@quorate/protocol'
+import { emptyChunks, readBatchHeader, validateBatch } from '@quorate/protocol'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Login } from '../access/rights-rig.ts'
 import { batchOf } from '../node/client.ts'
@@ -79,7 +79,7 @@ describe('a transaction', () => {
   })
 
   test('cannot be decided by a native client that knows its id', () => {
-    const { brokers, native, producer, topicId } = start()
+    const { brokers, cluster, native, producer, topicId } = start()
     producer.send(0, 'a')
     const [{ id }] = native.call('txn-list', undefined).transactions
     const client = new Login('', 'n1', native)
@@ -89,11 +89,31 @@ describe('a transaction', () => {
     expect(client.transact(topicId, { kind: 'kafka-release', id, home })).toEqual([
       'QUORATE_PERMISSION',
     ])
+    const other = native.create('other', { partitions: 1 })
+    const commit = { kind: 'commit', id, others: [home], batch: emptyChunks } as const
+    client.transact(other, commit)
+    cluster.pass(500)
+    expect(client.transact(other, commit)).toEqual(['committed'])
+    expect(brokers.values()).toEqual([])
     expect(native.call('txn-decide', undefined, { id, decision: 'rollback' }).error.code).toBe(
       'QUORATE_INVALID_ARGUMENT',
     )
     producer.end('commit')
     expect(brokers.values()).toEqual(['a'])
+  })
+
+  test('that has filled the space for offsets does not stop commits that need no more', () => {
+    const { brokers, producer } = start()
+    producer.addOffsets()
+    producer.offset(1)
+    changeLimits({ kafkaOffsetBytesMax: 1 })
+    producer.end('commit')
+    expect([producer.addOffsets(), producer.offset(2), producer.end('commit')]).toEqual([
+      'NONE',
+      'NONE',
+      'NONE',
+    ])
+    expect(brokers.committed()).toBe(2)
   })
 
   test('is refused beyond its limits', () => {

@@ -298,6 +298,9 @@ export class HeldService implements LeaderService, LedHolds {
     if (operation.kind === 'cancel') return judgeCancel(operation.number, draft)
     if (operation.kind === 'find-timer') return judgeFindTimer(operation, draft)
     const before = this.hold(operation.id)
+    // A client can make any partition announce a commit under this id. An error would make that partition retry forever.
+    if (before?.kafka && operation.kind === 'release' && 'byCoordinator' in operation)
+      return 'unknown'
     if (before?.kafka && ('byClient' in operation || 'batch' in operation)) {
       const detail = `only its coordinator can change the Kafka transaction ${operation.id}`
       return { error: 'QUORATE_INVALID_REQUEST', detail }

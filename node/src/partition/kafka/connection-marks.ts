@@ -7,7 +7,9 @@
 // The marks are kept in memory, so a new coordinator refuses each first attempt.
 //
 // One mark is not enough, because a client may send its offsets over another connection than its other requests. A
-// model checker has found these rules, so do not simplify them without one.
+// single mark would then move with every request, so that no TxnOffsetCommit or EndTxn could succeed at once. The second
+// mark must be cleared at an abort: a client may give up on a TxnOffsetCommit, abort, and send no offsets in its next
+// transaction, and the late request would still find its own connection marked.
 
 export class ConnectionMarks {
   /** The connection of the last InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn or EndTxn. */

@@ -5,8 +5,8 @@
 // that entry is applied. Even a turn that only reads writes an entry, because its commit proves that no other
 // coordinator has taken over.
 
-import { QuorateError } from '@quorate/protocol'
-import { type KafkaMembership, kafkaTopicName } from '@quorate/protocol/private'
+import { heldLimits, QuorateError } from '@quorate/protocol'
+import { groupBy, type KafkaMembership, kafkaTopicName } from '@quorate/protocol/private'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { CallResult, Respond } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
@@ -14,6 +14,7 @@ import type { MetadataMachine } from '../../metadata/machine.ts'
 import { required } from '../../observe/invariants.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
+import { parseShardKey, shardKey } from '../../storage/log/log-entry.ts'
 import { CompoundDraft } from '../held/compound-draft.ts'
 import type { HeldService } from '../held/held-service.ts'
 import type { OtherPartitions } from '../held/node-holds.ts'
@@ -36,6 +37,7 @@ export interface LocalCoordinator {
 interface CoordinatorDependencies {
   readonly kafka: LocalCoordinator
   readonly held: { readonly others: OtherPartitions }
+  /** The random bits of transaction ids. The moves of dead letters are transactions too, so they share this source. */
   readonly moves: { readonly draw: () => number }
   readonly metadata: () => MetadataMachine
 }
@@ -215,7 +217,7 @@ export class CoordinatorService implements LeaderService {
       this.#proposedBytes -= turn.byteLength
       for (const consumerGroup of turn.evicted)
         this.#event('kafka.group-evicted', { consumerGroup })
-      for (const aborted of turn.aborted) this.#tellOfAbort(aborted)
+      this.#tellOfAborts(turn.aborted)
       for (const [request, outcome] of turn.answers) this.#end(request, outcome)
     }
   }
@@ -288,9 +290,17 @@ export class CoordinatorService implements LeaderService {
   }
 
   /** Asks each participant once to drop its batches. One that misses this asks the coordinator at the deadline. */
-  #tellOfAbort({ id, others }: Commit): void {
-    for (const shard of others)
-      this.#node.held.others.transact(shard, [{ kind: 'drop', id }], () => {})
+  #tellOfAborts(aborted: readonly Commit[]): void {
+    const shares = aborted.flatMap(({ id, others }) => others.map((shard) => ({ id, shard })))
+    for (const [key, own] of groupBy(shares, ({ shard }) => shardKey(shard))) {
+      const drops = own.map(({ id }) => ({ kind: 'drop', id }) as const)
+      while (drops.length > 0)
+        this.#node.held.others.transact(
+          parseShardKey(key),
+          drops.splice(0, heldLimits.operations),
+          () => {},
+        )
+    }
   }
 
   #sweep(groups: GroupDirectory, transactions: TransactionDirectory): void {

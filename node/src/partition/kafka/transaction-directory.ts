@@ -122,9 +122,12 @@ export class TransactionDirectory {
     // Producer ids start at 1. A starting producer sends -1, or 0 if it is @platformatic/kafka.
     const claimed = producerId > 0 && producerEpoch >= 0 ? { producerId, producerEpoch } : undefined
     const resumes = claimed !== undefined && identityError(row?.state.resumable, claimed) === NONE
+    // A producer that names an identity must have the current one or the resumable one. Any other has been fenced.
     if (row && claimed && !resumes && identityError(row.state, claimed) !== NONE)
       return refused(kafkaErrors.INVALID_PRODUCER_EPOCH)
     if (row === undefined && !this.#hasRoomForId(name)) return refused(POLICY_VIOLATION)
+    // A producer that resumes gets the current epoch, and any other the next. A new transactional id, or one that has
+    // used up its epochs, gets a new producer id.
     if (row === undefined || !resumes || row.state.producerEpoch > epochMax) {
       const next =
         row === undefined || row.state.producerEpoch >= epochMax
@@ -153,6 +156,8 @@ export class TransactionDirectory {
     for (const each of known) added.delete(shardKey(each))
     if (row.open !== undefined && added.size === 0) return NONE
     if (known.length + added.size > heldLimits.partitions) return POLICY_VIOLATION
+    // Commits keep their lists of partitions until all have released, which takes long if one has no quorum.
+    if (this.#host.commits.byteLength > limits.kafkaTransactionBytesMax) return tryAgain
     const id = row.open?.id ?? this.#newId(row.state.timeoutMs)
     if (id === undefined) return tryAgain
     return this.#add(row.name, { id, partitions: [...added.values()], offsets: [] })

@@ -5,8 +5,8 @@
 // change-codec.ts defines:
 //
 //   hold = id owner started:uint64 order:uint64 count:uint16 *(0:uint8 | 1:uint8 place)
-//          flags:uint8(1 committed, 2 restored, 4 Kafka) checks [kafka-share]
-//   kafka-share = first-index:uint64 batches:uint32 records:uint64 released:uint32
+//          flags:uint8(1 committed, 2 restored, 4 Kafka) checks [kafka-counts]
+//   kafka-counts = first-index:uint64 batches:uint32 records:uint64 released:uint32
 //   kafka-batch = id number:uint32 place
 
 import { type FieldReader, heldLimits } from '@quorate/protocol'
@@ -89,11 +89,11 @@ function readFromFlags(
     committed: (flags & 1) !== 0,
     restored: (flags & 2) !== 0,
     checks: readChecks(fields),
-    ...((flags & 4) !== 0 && { kafka: readKafkaShare(fields) }),
+    ...((flags & 4) !== 0 && { kafka: readKafkaCounts(fields) }),
   }
 }
 
-function readKafkaShare(fields: FieldReader): KafkaHoldCounts {
+function readKafkaCounts(fields: FieldReader): KafkaHoldCounts {
   return {
     firstIndex: fields.uint64(),
     batches: fields.uint32(),

@@ -106,7 +106,10 @@ export class StoredKafkaGroups extends TabledPart {
     return row === undefined ? 0 : this.steadyMs(logTimeMs) - row.timeMs
   }
 
-  /** Returns true if the offsets of all groups stay within their limit after this commit. */
+  /**
+   * Returns true if this commit adds no bytes, or the offsets of all groups stay within their limit. They may already
+   * exceed it, because the offsets of a transaction are checked when they are sent, and stored only at its commit.
+   */
   hasRoomFor(group: string, offsets: readonly CommittedOffset[]): boolean {
     let byteLength = this.#offsets.byteLength
     for (const committed of offsets) {
@@ -114,7 +117,7 @@ export class StoredKafkaGroups extends TabledPart {
       if (before === undefined) byteLength += 1 + offsetFormat.bytesOf({ group, committed })
       else byteLength += Math.max(0, offsetBytes(committed) - offsetBytes(before.committed))
     }
-    return byteLength <= limits.kafkaOffsetBytesMax
+    return byteLength <= Math.max(limits.kafkaOffsetBytesMax, this.#offsets.byteLength)
   }
 
   change(outer: HeldChange, step: ChangeStep): undefined {

@@ -49,11 +49,12 @@ export interface TransactionContents {
   readonly offsets: readonly PendingOffset[]
 }
 
-export type TransactionalIdChange = {
-  readonly name: string
-} /** Creates the row or replaces it. It has no open transaction afterwards. */ & (
+/**
+ * `set` creates a row or replaces it, and leaves no open transaction. `add` opens a transaction or adds to the open one.
+ * Its partitions must be new, and an offset replaces an earlier one.
+ */
+export type TransactionalIdChange = { readonly name: string } & (
   | { readonly kind: 'set'; readonly state: TransactionalIdState }
-  /** Opens a transaction or adds to the open one. The partitions must be new, and an offset replaces an earlier one. */
   | { readonly kind: 'add'; readonly contents: TransactionContents }
   | { readonly kind: 'forget' }
 )
