@@ -155,13 +155,13 @@ export class CompactionTraffic {
     if (ledger.end > 0) this.#count('restores with survivors')
     Object.assign(cluster.compaction, { topicId, ledger })
     return () => {
-      const process = new SimulatedClient('table', cluster)
-      const clients = new TableClients(cluster, ledger, process, () => {})
+      const machine = new SimulatedClient('table', cluster)
+      const clients = new TableClients(cluster, ledger, machine, () => {})
       const { nextOffset } = ledger
-      process.connect()
-      expectSoon(cluster, () => process.connected, 'no client can connect')
+      machine.connect()
+      expectSoon(cluster, () => machine.connected, 'no client can connect')
       readExactly(cluster, ledger, clients)
-      const send = clients.writerIn(process, stepMs)
+      const send = clients.writerIn(machine, stepMs)
       for (let sends = 0; sends < restoredSends; sends += 1) {
         send()
         expectSoon(cluster, () => clients.unsettled === 0, 'sends do not settle')

@@ -52,7 +52,7 @@ export class KafkaTransactionTraffic {
   createTopic(): boolean {
     const { cluster } = this.#stage
     const { kafka } = cluster
-    const process = this.#process
+    const auditor = this.#process
     // The policy switches the barrier on. The records have no keys, so passes must copy them all. A plan
     // that loses a majority gets no passes, because a recovery cannot report a torn transaction that is already compacted.
     const losesMajority = (cluster.plan.backup?.loss ?? losses.none) !== losses.none
@@ -60,9 +60,9 @@ export class KafkaTransactionTraffic {
     const compaction = { cleanupPolicy: 'compact', segmentMs }
     const body = { partitions, replicas: cluster.plan.workload.replicas, ...compaction }
     const create = (): void =>
-      process.call('create', topic, body, callOptions, () =>
-        process.call<TopicDescription>('describe', topic, undefined, callOptions, (described) => {
-          if (described === undefined) process.host.setTimer(create, backoffMs)
+      auditor.call('create', topic, body, callOptions, () =>
+        auditor.call<TopicDescription>('describe', topic, undefined, callOptions, (described) => {
+          if (described === undefined) auditor.host.setTimer(create, backoffMs)
           else kafka.transactionTopicId = topicIndexOf(described.topicId)
         }),
       )
