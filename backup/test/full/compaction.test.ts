@@ -72,6 +72,8 @@ test('a replica that has a snapshot, but not yet the copies of the survivors, is
     'a snapshot is installed',
     () => cluster.events(away, 'snapshot.installed').length > 0,
   )
+  for (const name of cluster.names) if (name !== away) cluster.network.cut(away, name)
+  cluster.pass(500)
   cluster.crash(away)
   const data = { disk: cluster.node(away).disk.process(), folder: '/data' }
   const options = {

@@ -1,8 +1,12 @@
 // What happens while a read or a deletion is still under way. Guarantee 83.
 import { decodeBatch, splitBatches } from '@quorate/protocol'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { topicConfig } from '../../src/metadata/topic-config.ts'
+import { KeyMap } from '../../src/partition/compaction/key-map.ts'
+import { planPass } from '../../src/partition/compaction/pass-plan.ts'
+import type { PartitionMachine } from '../../src/partition/machine/machine.ts'
+import type { Part, PartKind } from '../../src/partition/parts/part.ts'
 import { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
-import { TopicsClient } from '../kafka/topics-rig.ts'
 import { fetchReply } from '../node/client.ts'
 import { TableRig } from './table-rig.ts'
 
@@ -37,18 +41,18 @@ test.each([
 })
 
 test('no pass covers only deleted records, whose segments retention may be removing', () => {
-  const rig = new TableRig(1, { cleanupPolicy: 'compact,delete', minCompactionLagMs: 1000 })
-  const fill = () => {
-    for (let at = 0; at < 5; at += 1) rig.write([[`k${rig.written.length}`, 'v'.repeat(8000)]])
+  const rollAt = (offset: number) => ({ index: offset, offset, logBytes: 1000 * offset })
+  /** Plans a pass over two closed segments, the second of which a group still needs. */
+  const planFrom = (readableFrom: number) => {
+    const machine = {
+      ...{ logStart: rollAt(0), rolls: [rollAt(10), rollAt(20)], readableFrom },
+      part: (kind: PartKind<Part>) => kind.create(),
+    } as unknown as PartitionMachine
+    const config = topicConfig({ cleanupPolicy: 'compact,delete' })
+    const facts = { machine, config, nowMs: undefined, logTimeMs: 0, pin: { offset: 10, by: 'g' } }
+    const map = Object.assign(new KeyMap(readableFrom, 1 << 20), { to: 20 })
+    return planPass(facts, map, rollAt(20))
   }
-  fill()
-  rig.cluster.pass(1100)
-  fill()
-  const deleted = new TopicsClient(rig.cluster, 'n1').deleteRecords('table', 10)
-  expect(deleted.errorCode).toBe(0)
-  fill()
-  rig.cluster.pass(100)
-  // A replica reports `records` only once a pass has covered some offsets.
-  expect(rig.state().records).toBeUndefined()
-  expect(rig.read()).toEqual(rig.written.slice(10))
+  expect(planFrom(9)).toEqual({ ranges: [], end: 10 })
+  expect(planFrom(20)).toBeUndefined()
 })

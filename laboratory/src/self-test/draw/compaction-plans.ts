@@ -41,17 +41,28 @@ export const compactionScenes: readonly Plan[] = [
     steps: [at(2_000, 'power', 300, 'node:0')],
     compaction: { ...tameCompaction, everyMs: 40, deleteRetentionMs: 0 },
   },
-  // A majority is lost while the first node has received a snapshot, but not yet the entries after it. The seed decides
+  // A majority is lost while the second node has received a snapshot, but not yet the entries after it. The seed decides
   // whether that node is the survivor.
   {
     ...quiet,
     settings: { ...quiet.settings, appendBytesMax: 1, inflightMessagesMax: 1, cacheBytesMax: 0 },
     steps: [
-      at(200, 'power', 5_800, 'node:0'),
-      { ...at(6_000, 'delay-messages', 3_000, 'node:0'), detail: 'appends' },
+      at(200, 'power', 5_800, 'node:1'),
+      { ...at(6_000, 'delay-messages', 3_000, 'node:1'), detail: 'appends' },
     ],
     workload: { ...quiet.workload, durationMs: 8_500 },
     compaction: { ...tameCompaction, everyMs: 170 },
     backup: { ...tameBackup, restores: 1, loss: losses.simultaneous },
+  },
+  // The segments of one node are damaged again and again. The lag keeps many of them in the compacted topic.
+  {
+    ...quiet,
+    settings: { ...quiet.settings, cacheBytesMax: 0, walFileBytes: 192 * 1024 },
+    workload: { ...quiet.workload, durationMs: 6_000 },
+    steps: [3_000, 3_500, 4_000, 4_500, 5_000, 5_500].map((atMs) => ({
+      ...at(atMs, 'truncate', 100, 'node:2'),
+      detail: 'segment',
+    })),
+    compaction: { ...tameCompaction, lagMs: 1_500 },
   },
 ]
