@@ -2,6 +2,7 @@
 // move: its records keep their order within each partition, but not across partitions. growth-traffic.ts calls these
 // pure functions. Guarantee 87.
 import { partitionForKey } from '@quorate/protocol'
+import { groupBy } from '@quorate/protocol/private'
 import type { GrownRecord } from '../../simulator/cluster/growth-witness.ts'
 
 /** One send, or one transaction. */
@@ -28,7 +29,7 @@ export function checkGrownSends(
   counts: readonly number[],
 ): string[] {
   const wrong: string[] = []
-  const byValue = Map.groupBy(stored, ({ value }) => value)
+  const byValue = groupBy(stored, ({ value }) => value)
   const lastOffsets = new Map<string, number>()
   for (const { values, producer, outcome, place } of sends) {
     const found = values.flatMap((value) => byValue.get(value) ?? [])
