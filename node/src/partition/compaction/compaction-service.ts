@@ -75,7 +75,10 @@ export class CompactionService implements LeaderService, Compactor {
   #run: Run | undefined
   /** The entries of this service that are not applied yet, oldest first. */
   #uncommitted: { readonly index: number; readonly byteLength: number }[] = []
-  /** The value of `logBytes` at which the next run starts. It is Infinity while the topic is not compacted. */
+  /**
+   * The value of `logBytes` at which the next run starts. It is Infinity while the topic is not compacted, and after a run
+   * that ended before it had scheduled the next one. `tick` then makes a run due again if the topic is compacted.
+   */
   #dueLogBytes = Infinity
   /** The value of `logBytes` and the size of the log when the keys were last mapped. */
   #mapped = { logBytes: 0, sizeBytes: 0 }
