@@ -223,7 +223,7 @@ const intake: Readonly<Record<string, readonly Row[]>> = {
   '--max-backlog': [...count, ['unlimited', accepted]],
   '--when-full': [['wait', 'refuse or slow, not wait']],
   '--cleanup-policy': [
-    ['keep', 'not keep'],
+    ['keep', 'delete, compact or "compact,delete", not keep'],
     ['compact,delete', accepted],
   ],
   '--delete-retention': [

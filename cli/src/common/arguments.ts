@@ -44,8 +44,9 @@ export function oneOf<const Word extends string>(
 ): Word {
   const word = words.find((each) => each === text)
   if (word !== undefined) return word
+  const shown = words.map((each) => (each.includes(',') ? `"${each}"` : each))
   throw new UsageError(
-    `${flag} must be ${words.slice(0, -1).join(', ')} or ${words.at(-1)}, not ${text}`,
+    `${flag} must be ${shown.slice(0, -1).join(', ')} or ${shown.at(-1)}, not ${text}`,
   )
 }
 

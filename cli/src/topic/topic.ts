@@ -336,7 +336,8 @@ function growthWarning(topic: TopicSummary, isForced: boolean): string {
     "Adding partitions moves keys, so a key's new records can overtake its old ones. Partitions cannot be removed.",
     'To keep the order, first stop the producers and wait until the lag of every group is 0.',
     topic.cleanupPolicy?.includes('compact') &&
-      'Compaction never removes the value that a moved key has in its old partition.',
+      'This topic is compacted, and a moved key keeps its last value in its old partition. Readers that load the state ' +
+        'can then get old values and deleted keys, so consider copying the records to a new topic instead.',
     isForced &&
       `Idempotency keys are remembered for ${window}. A send from that time that is repeated can be stored again.`,
     isForced && 'Clients of an earlier release can no longer use the topic.',

@@ -304,6 +304,7 @@ test('a topic needs --yes to begin compaction, and to leave the policy compact',
   expect((await quorate('topic alter table --cleanup-policy compact,delete')).stderr).toContain(
     'add --yes',
   )
+  expect((await quorate('topic alter table --partitions 2')).stderr).toContain('deleted keys')
   await quorate('topic create journal --partitions 1')
   const { stderr } = await quorate('topic alter journal --cleanup-policy compact,delete')
   expect(stderr).toMatch(/from delete to compact,delete.*add --yes/)

@@ -234,6 +234,8 @@ export function AddPartitions({ topic }: { topic: TopicSummary }): VNode {
       <Notice tone="neutral">
         Keys move to other partitions, so a key’s new records can overtake its old ones. To keep the
         order, first stop the producers and wait until the lag of every group is 0.
+        {topic.cleanupPolicy?.includes('compact') &&
+          ' This topic is compacted, and a moved key keeps its last value in its old partition. Readers that load the state can then get old values and deleted keys.'}
       </Notice>
     </ActionDialog>
   )
