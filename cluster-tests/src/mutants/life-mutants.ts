@@ -31,6 +31,12 @@ export const lifeMutants: readonly Mutant[] = [
         find: "error?.code === 'QUORATE_UNKNOWN_TOPIC' && remainingMs > 0",
         replace: "error?.code === 'QUORATE_UNKNOWN_TOPIC' && remainingMs < 0",
       },
+      // A new reader also replaces a route that is old, which would end the harm after 30 seconds.
+      {
+        file: 'client/src/core/reader/reader.ts',
+        find: 'parts.routing.recentRoute(settings.topic)',
+        replace: 'parts.routing.route(settings.topic)',
+      },
     ],
     budget: { plans: 10, cpuSeconds: 100 },
     says: /was made .* and cannot be read/,
