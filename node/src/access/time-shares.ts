@@ -12,7 +12,7 @@ import { invariant } from '../observe/invariants.ts'
 import type { Steps } from '../text/steps.ts'
 
 /** The time that all clients together get when their input arrives, and again when the waiting work is served. */
-const turnMs = 10
+export const turnMs = 10
 /** The time that one user gets before the next waiting user is served. */
 const sliceMs = 2
 

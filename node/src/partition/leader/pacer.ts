@@ -2,10 +2,15 @@
 // cannot pause by sending its actor a message, because the scheduler runs many messages before it reads the clock.
 
 import type { Host } from '@quorate/actors'
-import { TimeShares } from '../../access/time-shares.ts'
+import { TimeShares, turnMs } from '../../access/time-shares.ts'
+
+type PacerHost = Pick<Host, 'monotonicMs' | 'nextTurn' | 'setTimer'>
+
+/** The longest pause after a step. A step also seems long if the whole process was stopped meanwhile. */
+const pauseMsMax = 100
 
 export class Pacer {
-  readonly #host: Pick<Host, 'nextTurn'>
+  readonly #host: PacerHost
   /** Measures the steps. The tasks do not share their time with the doors, because busy clients would leave them none. */
   readonly #shares: TimeShares
   /**
@@ -13,8 +18,13 @@ export class Pacer {
    * Invariant: a call of `#releaseFirst` is scheduled exactly while the list is not empty.
    */
   readonly #waiting: (() => void)[] = []
+  /**
+   * The end of the pause that follows a step which took more than a turn's time. A send needs many turns of the event
+   * loop, so it would take seconds if each of them had such a step.
+   */
+  #pausedUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(host: Pick<Host, 'monotonicMs' | 'nextTurn'>) {
+  constructor(host: PacerHost) {
     this.#host = host
     this.#shares = new TimeShares(host)
   }
@@ -24,10 +34,22 @@ export class Pacer {
    * the earlier ones, one in each turn.
    */
   run(step: () => void, later: (run: () => void) => void): void {
-    const measured = (): void => this.#shares.measure(step)
-    if (this.#waiting.length === 0 && !this.#shares.isSpent) measured()
+    const measured = (): void => this.#measure(step)
+    if (this.#waiting.length === 0 && !this.#shares.isSpent && this.#pauseMs <= 0) measured()
     else if (this.#waiting.push(() => later(measured)) === 1)
       this.#host.nextTurn(() => this.#releaseFirst())
+  }
+
+  get #pauseMs(): number {
+    return this.#pausedUntilMs - this.#host.monotonicMs()
+  }
+
+  #measure(step: () => void): void {
+    const fromMs = this.#host.monotonicMs()
+    this.#shares.measure(step)
+    const toMs = this.#host.monotonicMs()
+    const excessMs = toMs - fromMs - turnMs
+    if (excessMs > 0) this.#pausedUntilMs = toMs + Math.min(excessMs, pauseMsMax)
   }
 
   /**
@@ -35,6 +57,11 @@ export class Pacer {
    * because an actor that stops would never run it.
    */
   #releaseFirst(): void {
+    const pauseMs = this.#pauseMs
+    if (pauseMs > 0) {
+      this.#host.setTimer(() => this.#releaseFirst(), Math.ceil(pauseMs))
+      return
+    }
     const first = this.#waiting.shift()
     if (this.#waiting.length > 0) this.#host.nextTurn(() => this.#releaseFirst())
     first?.()
