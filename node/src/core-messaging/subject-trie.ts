@@ -13,10 +13,10 @@ const depthMax = 16
 interface TrieNode<Value> {
   /** The child nodes, indexed by the next token. The wildcard is stored under `*`, which no subject has as a token. */
   readonly children: Map<string, TrieNode<Value>>
-  /** Values whose pattern ends at this node. */
-  readonly values: Set<Value>
+  /** Values whose pattern ends at this node. Most nodes have none, so both sets are created with their first value. */
+  values: Set<Value> | undefined
   /** Values whose pattern is the path to this node followed by `>`. */
-  readonly tail: Set<Value>
+  tail: Set<Value> | undefined
 }
 
 export class SubjectTrie<Value> {
@@ -39,7 +39,9 @@ export class SubjectTrie<Value> {
       }
       node = child
     }
-    const values = tail ? node.tail : node.values
+    const field = tail ? 'tail' : 'values'
+    const values = node[field] ?? new Set()
+    node[field] = values
     if (values.has(value)) return
     values.add(value)
     this.#size += 1
@@ -55,11 +57,13 @@ export class SubjectTrie<Value> {
       path.push(child)
     }
     const last = path.at(-1)!
-    if (!(tail ? last.tail : last.values).delete(value)) return false
+    if (!(tail ? last.tail : last.values)?.delete(value)) return false
     this.#size -= 1
-    for (let depth = tokens.length; depth > 0 && isEmpty(path[depth]!); depth -= 1) {
-      path[depth - 1]!.children.delete(tokens[depth - 1]!)
-    }
+    if (last.children.size > 0 || hasValues(last) || tokens.length === 0) return true
+    // Cut off the whole branch at once, above the nodes that lead only to this pattern.
+    let depth = tokens.length - 1
+    while (depth > 0 && path[depth]!.children.size === 1 && !hasValues(path[depth]!)) depth -= 1
+    path[depth]!.children.delete(tokens[depth]!)
     return true
   }
 
@@ -89,11 +93,11 @@ function matchFrom<Value>(
   depth: number,
   visit: (value: Value) => void,
 ): void {
-  for (const value of node.tail) visit(value)
+  visitAll(node.tail, visit)
   if (depth === depthMax) {
     const rest = subject.slice(start)
     for (const [pattern, { values }] of node.children)
-      if (subjectMatches(pattern, rest)) for (const value of values) visit(value)
+      if (subjectMatches(pattern, rest)) visitAll(values, visit)
     return
   }
   const dot = subject.indexOf('.', start)
@@ -102,18 +106,22 @@ function matchFrom<Value>(
   const literal = node.children.get(token)
   const wildcard = token === '*' ? undefined : node.children.get('*')
   if (dot === -1) {
-    if (literal !== undefined) for (const value of literal.values) visit(value)
-    if (wildcard !== undefined) for (const value of wildcard.values) visit(value)
+    visitAll(literal?.values, visit)
+    visitAll(wildcard?.values, visit)
     return
   }
   if (literal !== undefined) matchFrom(literal, subject, dot + 1, depth + 1, visit)
   if (wildcard !== undefined) matchFrom(wildcard, subject, dot + 1, depth + 1, visit)
 }
 
-function emptyNode<Value>(): TrieNode<Value> {
-  return { children: new Map(), values: new Set(), tail: new Set() }
+function visitAll<Value>(values: Set<Value> | undefined, visit: (value: Value) => void): void {
+  if (values !== undefined) for (const value of values) visit(value)
 }
 
-function isEmpty(node: TrieNode<unknown>): boolean {
-  return node.children.size === 0 && node.values.size === 0 && node.tail.size === 0
+function emptyNode<Value>(): TrieNode<Value> {
+  return { children: new Map(), values: undefined, tail: undefined }
+}
+
+function hasValues({ values, tail }: TrieNode<unknown>): boolean {
+  return (values?.size ?? 0) + (tail?.size ?? 0) > 0
 }
