@@ -149,7 +149,10 @@ export function grantFlag({ right, on }: Grant): string {
   return right === 'backup' ? '--backup' : `--${right} ${shellWord(on)}`
 }
 
-/** Returns true for the rights on names that may have any characters, and that patterns therefore do not match. */
+/**
+ * Returns true for rights on groups and transactional ids. Their names may contain any character, so they are granted
+ * by name or prefix, and not by pattern.
+ */
 function isOnFreeName(right: GrantRight): boolean {
   return right === 'group' || right === 'manage-group' || right === 'transactional-id'
 }

@@ -34,7 +34,7 @@ export interface Caller {
   readonly peer: string
   /** The feature level that a NATS client has announced in CONNECT. It says which replies the client can read. */
   readonly clientLevel?: number | undefined
-  /** True if this caller stands for all standard NATS clients on a fabric, none of which uses the client library. */
+  /** True for the one caller that all standard NATS clients on a fabric share. None of them uses the client library. */
   readonly isShared?: boolean
   /** The size of the largest reply that can reach the caller, if something other than this node limits it. */
   readonly replyBytesMax?: number | undefined

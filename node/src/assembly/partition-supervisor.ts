@@ -281,7 +281,8 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   #create(replica: HostedReplica, assignment: Assignment): void {
     const { self } = this.#context
     const { shard, replicaId, configuration, initial, afterRestore } = assignment
-    // Kafka clients that outlive a restore ignore a leader whose term is below one that they saw in the lost history.
+    // A partition that is added to a restored topic starts at a high term. Kafka clients that kept running during the
+    // restore would ignore a leader whose term is below one that they saw in the lost history.
     const term = initial ? termsSkipped * (afterRestore?.restores ?? 0) : 0
     this.#options.storage.createReplica(
       shard,

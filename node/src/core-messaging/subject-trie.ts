@@ -60,7 +60,7 @@ export class SubjectTrie<Value> {
     if (!(tail ? last.tail : last.values)?.delete(value)) return false
     this.#size -= 1
     if (last.children.size > 0 || hasValues(last) || tokens.length === 0) return true
-    // Cut off the whole branch at once, above the nodes that lead only to this pattern.
+    // Remove all nodes that lead only to this pattern, by unlinking the topmost of them.
     let depth = tokens.length - 1
     while (depth > 0 && path[depth]!.children.size === 1 && !hasValues(path[depth]!)) depth -= 1
     path[depth]!.children.delete(tokens[depth]!)

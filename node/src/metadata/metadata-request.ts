@@ -241,7 +241,7 @@ function removal(request: DeleteTopicRequest, state: MetadataState): DeleteTopic
 function alterTopic({ name, ...request }: AlterTopicRequest, state: MetadataState): AlterTopic {
   const topic = state.topics.get(state.topicIds.get(name) ?? 0)
   if (topic === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', name)
-  // Every record of an internal topic counts. For example, a dead letter must not replace an older one with its key.
+  // Internal topics need all their records. For example, a dead letter must not replace an older one with its key.
   if (name.startsWith('$') && request.config.cleanupPolicy?.includes('compact')) {
     const detail = `${name} is an internal topic, so it cannot be compacted; its cleanup policy must be delete`
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
@@ -264,7 +264,7 @@ function createTopic(
   return { kind: 'create-topic', requestId: request.requestId, name, replicas, config, placement }
 }
 
-/** A growth that `apply` will refuse gets no placement. */
+/** Builds the command `grow-topic`. Its placement is empty if `apply` will refuse it or has nothing to add. */
 function growTopic(
   request: ValueOf<typeof growRequest>,
   state: MetadataState,

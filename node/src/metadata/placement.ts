@@ -16,7 +16,7 @@ export interface PlacementInput {
   readonly nodes: readonly string[]
   /** The load from all existing topics. A node that is not in the map has none. */
   readonly load: ReadonlyMap<string, NodeLoad>
-  /** The nodes of each partition that the topic has already, with the preferred leader first. By default there are none. */
+  /** The nodes of each existing partition of the topic, with the preferred leader first. A new topic has none. */
   readonly existing?: readonly (readonly string[])[]
   /** The number of partitions to place. */
   readonly partitions: number

@@ -84,7 +84,7 @@ export function wantedReplicas({ altered, partitions }: TopicMetadata): number {
   return altered?.replicas ?? partitions[0]?.replicas.length ?? 0
 }
 
-/** Returns the addition that made a partition, or undefined if the topic was created with that partition. */
+/** Returns the addition that created a partition, or undefined if the topic has had that partition from the start. */
 export function growthOf({ growths }: TopicMetadata, partition: number): TopicGrowth | undefined {
   return growths?.findLast(({ before }) => before <= partition)
 }
@@ -94,7 +94,10 @@ export function createdIndexOf(topic: TopicMetadata, partition: number): number 
   return growthOf(topic, partition)?.index ?? topic.id
 }
 
-/** Returns true if the partition was added after the group had registered at the topic, which it must then read whole. */
+/**
+ * Returns true if the partition was added after the group registered at the topic. The group must then read that
+ * partition from its first record.
+ */
 export function isAddedAfter(
   topic: TopicMetadata,
   partition: number,

@@ -62,7 +62,8 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     const machine = this.#shell.machine!
     const topic = unlessOutdated(this.#options.topic(), machine)
     const { retentionMs, retentionBytes } = retentionOf(topic?.config)
-    // Held batches are never deleted, and compaction applies the size limit to its copies by itself.
+    // Held batches and survivors do not count towards the size limit here. Held batches are never deleted, and
+    // compaction applies the limit to survivors itself.
     const copiedBytes = heldBytesOf(machine) + machine.part(kept).keptBytes
     return {
       retentionMs,
@@ -253,17 +254,23 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     else this.#context.self.reply({ type: 'continue', run: () => this.#proposeFirstGap() })
   }
 
-  /** True until a partition that must begin with a gap has applied it. Its leader does not become ready before that. */
+  /**
+   * True if the partition was added to a restored topic, and has not yet applied the gap with which it must begin. Its
+   * leader does not become ready before that.
+   */
   get #lacksFirstGap(): boolean {
     return this.#options.firstGapAgeMs !== undefined && this.#shell.machine?.nextOffset === 0
   }
 
-  /** Also called periodically, because Raft refuses proposals during a transfer of leadership, which may then fail. */
+  /**
+   * Proposes the missing first gap. It is also called periodically, because Raft refuses proposals during a transfer of
+   * leadership, and this node stays the leader if that transfer fails.
+   */
   #proposeFirstGap(): void {
     const { host, machine } = this.#shell
     const { firstGapAgeMs } = this.#options
     if (this.#leader === undefined || firstGapAgeMs === undefined || !this.#lacksFirstGap) return
-    // A gap that an earlier leader has written is applied together with the first entry of this term.
+    // Wait until the first entry of this term is applied, because an earlier leader may already have written the gap.
     if (host === undefined || machine?.applied.term !== host.term) return
     if (host.log.entriesFrom(host.applied + 1).some(({ type }) => type === EntryType.restore))
       return

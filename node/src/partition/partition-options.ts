@@ -28,7 +28,7 @@ export interface PartitionActorOptions extends ShellOptions {
   readonly node: string
   /** The settings with which the topic was created. */
   readonly config: TopicConfig
-  /** Present if the partition was added to a restored topic. It is the age that the topic had then. */
+  /** If the partition was added to a restored topic, the topic's age at that time. It determines the first offset. */
   readonly firstGapAgeMs?: number | undefined
   /** Returns the topic's current settings, or undefined if this node does not know the topic. */
   topic(): KnownTopic | undefined

@@ -9,7 +9,7 @@ import { chainText, parseChainText } from '../storage/log/chain.ts'
 export interface LogStart {
   /** The last index that is removed. The machine's state at this index is the shard's Raft snapshot. */
   readonly index: number
-  /** The first offset that can still be read. */
+  /** The first offset that the log still has an entry for. Compaction may have kept copies of earlier records. */
   readonly offset: number
   /** The hash of the log up to and including `index`. */
   readonly chain: Chain
@@ -23,7 +23,10 @@ export interface LogStart {
    * that nothing expires early. Needs feature level 2. The field's name is stored in the log and must not change.
    */
   readonly calendarJumpMs?: number
-  /** The offset below which a client has deleted the records (partition/parts/floor.ts). Needs feature level 7. */
+  /**
+   * The offset below which DeleteRecords, or the retention of a compacted topic, has deleted the records
+   * (partition/parts/floor.ts). Needs feature level 7.
+   */
   readonly floor?: number
 }
 

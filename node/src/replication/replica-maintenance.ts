@@ -58,7 +58,7 @@ export interface LeaderWork {
   readonly wallMs: number | undefined
   readonly sinceLeaderMs: number
   readonly kept?: RetentionInput['kept']
-  /** Says why compaction makes no segments available for deletion, if it has stopped. */
+  /** The reason why compaction has stopped, if it has. It is reported unless retention is held back too. */
   readonly compactionHeldBy?: string | undefined
   /**
    * Confirms that the retention settings are up to date before anything is deleted. Absent if the settings cannot

@@ -209,8 +209,8 @@ function* recordOf(fields: unknown, key: string | undefined): Steps<SendRecord> 
   const given = validated(givenRecord, fields, 'a record')
   const isJson = Object.hasOwn(fields, 'valueJson')
   const values = valueFields.filter((name) => (name === 'valueJson' ? isJson : name in given))
-  // Many JSON libraries write null for a field that is not set, so a missing value alone must not delete a key. Only
-  // a record that was read as a tombstone needs no flag.
+  // Many JSON libraries write null for a field that is not set, so a missing value alone must not delete a key. A
+  // tombstone therefore needs the flag, unless the record was read from a topic and is being sent again.
   const isTombstone = given.tombstone ?? (wasRead && values.length === 0)
   if (isTombstone && values.length > 0)
     throw invalid(`a tombstone has no value, but this record has ${values.join(' and ')}`)

@@ -113,7 +113,7 @@ function lackOf(context: Authorizing, caller: Caller, need: Need): Lack | undefi
     case 'group':
       return unlessHeld(context, caller, groupPermission(need.use, need.group))
     case 'transactional-id': {
-      // An id can have 32 KiB until its handler has refused it, and the audit log names it.
+      // Truncate the id, because it goes into the audit log. Its length is not validated yet, and can be 32 KiB.
       const on = need.transactionalId.slice(0, 256)
       return unlessHeld(context, caller, { right: 'transactional-id', on })
     }

@@ -1,5 +1,5 @@
-// Keeps clients of earlier releases away from topics that have grown. Such a client never enlarges the list of partitions
-// that it has cached, so it would miss the records of new partitions without an error.
+// Refuses the requests of clients of earlier releases for topics that have grown. Such a client never adds to its
+// cached list of partitions, so it would silently miss the records of new partitions.
 
 import { QuorateError } from '@quorate/protocol'
 import type { Caller } from '../../api/caller.ts'
@@ -12,8 +12,8 @@ export class OlderClients {
   readonly #topicIds = new Map<Caller, Set<number>>()
 
   /**
-   * Call this for each request that relies on a cached list of partitions. It returns an error if the caller is too old
-   * for the topic. Otherwise it notes that an older client uses the topic.
+   * Returns an error if the caller is an older client and the topic has grown. If the topic has not grown, it records
+   * that this older client uses it. Call this for each request that relies on a cached list of partitions.
    */
   admit(caller: Caller, topic: TopicMetadata | undefined): QuorateError | undefined {
     const isOlder =

@@ -25,7 +25,7 @@ interface ResolveOptions {
   readonly forProduce?: boolean
   /** The topic id that the caller has, if any. An id newer than this node's metadata triggers a linearizable read. */
   readonly topicId?: number | undefined
-  /** The highest partition that the caller names, if any. One that this node does not know triggers a linearizable read. */
+  /** The highest partition that the caller names, if any. An unknown partition triggers a linearizable read. */
   readonly partition?: number | undefined
   /** Creates the error to throw if the topic does not exist. The default is `unknownTopic`. */
   readonly unknown?: (name: string) => QuorateError
@@ -78,7 +78,7 @@ export function unknownTopic(name: string): QuorateError {
   return new QuorateError('QUORATE_UNKNOWN_TOPIC', `${name}; ${advice}`)
 }
 
-/** Returns the optional field `partitionCounts` of a reply, which only a topic that has grown gets. */
+/** Returns the field `partitionCounts` for a reply, or no field if the topic has never grown. */
 export function countsField(topic: TopicMetadata): { readonly partitionCounts?: number[] } {
   return topic.growths === undefined ? {} : { partitionCounts: partitionCountsOf(topic) }
 }

@@ -12,7 +12,7 @@ import { callAll } from '../common/peer-calls.ts'
 
 type Context = Needs<'host' | 'cluster' | 'peers' | 'held'>
 
-/** Returns the ids of the topics that have only copies of some records which were stored at or after `timeMs`. */
+/** Returns the ids of the topics in which a record stored at or after `timeMs` exists only as compaction's copy. */
 export const compactedMethod: PeerMethod<
   { readonly topicIds: readonly number[]; readonly timeMs: number },
   readonly number[],

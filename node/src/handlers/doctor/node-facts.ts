@@ -40,7 +40,7 @@ const factsSchema = s.inline({
   restoredHalves: s.optionalOrUndefined(s.integer),
   /** The schedules that are ahead of the cluster's clock, if any: their number, and the one that is furthest ahead. */
   ahead: s.optionalOrUndefined(s.inline({ schedules: s.integer, id: s.text, aheadMs: s.number })),
-  /** One of these partitions in which compaction has stopped at a record, if there is one. */
+  /** Where and why compaction has stopped, if it has stopped in any of these partitions. */
   obstacle: s.optionalOrUndefined(
     s.inline({ partition: s.integer, offset: s.integer, reason: s.text }),
   ),

@@ -44,8 +44,8 @@ export function localCoordinator({ kafka }: Needs<'kafka'>): CoordinatorService 
 }
 
 /**
- * Reads or changes groups and transactions linearizably, and returns the result once it is durable. `work` runs in the partition's
- * actor and must not throw. The task throws QUORATE_NOT_LEADER or QUORATE_OVERLOADED.
+ * Reads or changes groups and transactions linearizably, and returns the result once it is durable. `work` runs in the
+ * partition's actor and must not throw. The task throws QUORATE_NOT_LEADER or QUORATE_OVERLOADED.
  */
 export function askCoordinator<Reply>(
   context: Needs<'kafka'>,

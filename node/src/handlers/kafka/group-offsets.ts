@@ -71,7 +71,7 @@ function withoutError<Fields extends KafkaOutcome>(topics: KafkaPartitions<Field
   )
 }
 
-/** What the coordinator does with the offsets of a commit. Both functions return a Kafka error code. */
+/** The steps in which OffsetCommit and TxnOffsetCommit differ. Both functions return a Kafka error code. */
 interface OffsetStore {
   /** Checks the sender, and stores nothing. */
   admit(groups: GroupDirectory): number

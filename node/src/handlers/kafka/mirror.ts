@@ -56,7 +56,7 @@ export const mirrorMethod: PeerMethod<
       all(
         groups
           .ledOf(groupId)
-          // The coordinator may not know an added partition yet.
+          // Skip a partition that was just added, if the coordinator does not know it yet.
           .filter(({ partition }) => partition < offsets.length)
           .map((led) => follow(led, { index, hasMembers, offset: offsets[led.partition] ?? -1 })),
       )

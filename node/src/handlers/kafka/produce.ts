@@ -42,7 +42,7 @@ const overloaded: WriteAnswer = { error: 'QUORATE_OVERLOADED', offset: -1 }
 /** The write window of each replica, by the replica's actor. */
 const windows = new WeakMap<object, WriteWindow>()
 
-/** For each connection, the signal that its latest transactional request has started all its writes. */
+/** For each connection, a signal that fires once its latest transactional request has started all its writes. */
 const lastStarted = new WeakMap<Caller, Signal>()
 
 function handleProduce(context: Context, request: ApiRequest<'kafka-produce'>): undefined {
@@ -153,7 +153,8 @@ function* append(
   if (readOnly !== undefined) return refused(readOnly)
   const transaction = transactionOf?.(sentHeader, shardOf(local))
   if (typeof transaction === 'number') return failed(transaction)
-  // A batch becomes readable only after its commit. With the flag, consumers would expect a control batch after it.
+  // Clear the transactional flag, or consumers would expect a commit marker after the batch. No marker is needed,
+  // because the batch becomes readable only after its commit.
   const batch = transaction ? withoutTransactionalFlag(sent) : sent
   const header = transaction ? readBatchHeader(batch) : sentHeader
   const { error, detail, offset } = yield* waitFor<WriteAnswer>((resume) => {

@@ -178,7 +178,7 @@ function* handleGrow(
       'INVALID_REPLICA_ASSIGNMENT',
       'quorate places replicas itself; leave the assignment out',
     )
-  // This request can neither ask for confirmation nor be forced, so it is refused where the command would ask.
+  // CreatePartitions cannot ask for confirmation or be forced, so refuse it if it could harm native clients.
   const isOrdered = [...context.metadata().groupsOfTopic(topic.id)].some(
     ({ protocol, orderBy }) => protocol !== 'kafka' && orderBy !== 'none',
   )

@@ -1,6 +1,7 @@
-// Delays a query for the end of a compacted partition until the Kafka transactions that it holds have ended. Kafka
-// Streams and Connect restore their state by reading up to that offset. In Kafka, the offset covers the records of open
-// transactions, so the reader waits for them. Held records have no offsets yet, so the query must wait instead.
+// The *barrier* delays a query for the end offset of a compacted partition until the partition's open Kafka
+// transactions have ended. Kafka Streams and Connect restore their state by reading up to that offset. In Kafka, the
+// offset includes the records of open transactions, so the reader waits for their outcome. Here those records have no
+// offsets yet, so the query must wait instead.
 
 import type { Caller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
@@ -22,7 +23,7 @@ export function* passBarrier(
   if (!local.topic.config.cleanupPolicy?.includes('compact')) return kafkaErrors.NONE
   const deadline = yield* deadlineIn(limits.kafkaBarrierWaitMs)
   const key = shardKey({ topicId: local.topic.id, partition: local.partition })
-  // Only a confirmed leader knows every batch that has been acknowledged.
+  // Confirm the leadership first, because a deposed leader may lack batches that have been acknowledged.
   const confirmed = yield* confirmedPosition(local, 'latest')
   const led = held.led.get(key)
   if ('error' in confirmed || led === undefined) return kafkaErrors.NOT_LEADER_OR_FOLLOWER

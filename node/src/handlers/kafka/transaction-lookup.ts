@@ -18,11 +18,11 @@ import { localCoordinator } from './coordinator.ts'
 
 const lookupSchema = s.inline({ transactionalId: s.text, shards: s.list(s.text) })
 const foundSchema = s.inline({
-  /** The current identity. It is absent if the transactional id is unknown. */
+  /** The current producer id and epoch. They are absent if the transactional id is unknown. */
   producer: s.optionalOrUndefined(s.inline({ producerId: s.integer, producerEpoch: s.integer })),
   /** The id of the open transaction, if there is one. */
   id: s.optionalOrUndefined(s.text),
-  /** The keys of those shards of the request that have been added to the open transaction. */
+  /** The keys of the requested shards that have been added to the open transaction. */
   added: s.list(s.text),
 })
 type Lookup = ValueOf<typeof lookupSchema>
@@ -47,7 +47,7 @@ function homeOf({ metadata }: Needs<'metadata'>): PartitionName | undefined {
   return topic && { topicId: topic.id, partition: 0 }
 }
 
-/** Reads the row after a quorum has confirmed this coordinator. That costs a round trip, but no fsync. */
+/** Reads the transactional id's state with a Raft read, which costs a round trip to a quorum, but no fsync. */
 function* lookUpHere(
   context: CoordinatorContext,
   { transactionalId, shards }: Lookup,

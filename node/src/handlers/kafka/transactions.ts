@@ -1,5 +1,5 @@
 // Serves the requests with which a Kafka producer starts, extends and ends its transactions. The rules are in
-// partition/kafka/transaction-directory.ts. The records themselves take the path of produce.ts.
+// partition/kafka/transaction-directory.ts. produce.ts handles the records.
 
 import { QuorateError } from '@quorate/protocol'
 import { type KafkaProducer, validKafkaGroupName } from '@quorate/protocol/private'
@@ -62,7 +62,7 @@ function* handleInit(
     (_groups, transactions) =>
       transactions.init(senderOf(request), transactionTimeoutMs, spareProducerId),
   )
-  // As in Kafka, a producer that has started can read everything that its predecessors have committed.
+  // As in Kafka, answer only when everything that earlier producers with this id have committed is readable.
   if (!(yield* awaitReleases(coordinator, releasing)))
     throw new QuorateError('QUORATE_OVERLOADED', 'an earlier commit is not readable yet')
   return { errorCode, producerId, producerEpoch }

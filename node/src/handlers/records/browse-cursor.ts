@@ -16,7 +16,7 @@ export interface CursorScope {
   readonly backwards: boolean
   /** The partitions that are read. Invariant: there is at least one. */
   readonly partitions: readonly number[]
-  /** True if partitions were added to the topic. A cursor from before then lacks their positions, which are 0. */
+  /** True if partitions were added to the topic. An older cursor has no positions for them, so they start at 0. */
   readonly hasGrown: boolean
 }
 

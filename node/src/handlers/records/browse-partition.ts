@@ -120,7 +120,7 @@ export class PartitionWalk {
         this.#batches = read
         if (read.length === 0) this.position = this.#end
       }
-      // If compaction has reached these records during the read, they are read again in the other way.
+      // If compaction has covered these records during the read, discard them. The next load reads their copies.
       else if (from >= this.#log.compactedTo) this.#keepBefore(position, read)
       this.#skipGaps()
       done(error)

@@ -56,7 +56,8 @@ function* handleOffsets(context: Context, request: ApiRequest<'offsets'>): Reply
   // A topic that was deleted and created again under the same name is a different topic.
   if (clientId !== undefined && topicId !== topic.id) throw unknownTopic(topic.name)
   checkPartition(topic, partition)
-  // Only streams give a topic id. One that finds its known partitions empty would end without ever sending `fetch`.
+  // Refuse the streams of older clients here too, because a stream whose known partitions are empty would end without
+  // sending `fetch`. Only streams send a topic id.
   const refusal =
     clientId === undefined ? undefined : context.olderClients.admit(request.caller, topic)
   if (refusal !== undefined) throw refusal

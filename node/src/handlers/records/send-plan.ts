@@ -144,7 +144,7 @@ export function byPartition(
       naming(at, records.length, () => checkPartition(topic, partition))
       return partition
     }
-    // A timer stays in the partition where later sends and cancellations look for its name.
+    // A timer is hashed by the original partition count, so that later sends and cancellations still find it.
     if (key !== null)
       return partitionForKey(key, terms.timer === undefined ? count : firstPartitionCount(topic))
     if (terms.idempotency !== undefined) return partitionForIdempotency(terms.idempotency, count)

@@ -1,5 +1,5 @@
-// Waits until every node that is up knows a topic's partitions and their leaders. Many clients use a new partition at once,
-// at any node, and either fail or back off for long if it has no leader.
+// Waits until every node that is up knows a topic's partitions and their leaders. Many clients use a new partition
+// immediately, through any node. If it has no leader yet, they fail or back off for a long time.
 
 import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
@@ -12,7 +12,7 @@ import { callAll, servedBy } from '../common/peer-calls.ts'
 
 const leaderPollMs = 10
 
-/** Waits briefly, and returns whether or not the topic has become usable. */
+/** Waits until the topic is usable, but gives up without an error after a short time. */
 export function* awaitUsable(context: Needs<'peers'>, topicId: number): Task {
   yield* callAll(context, awaitLeadersMethod, { topicId })
 }

@@ -1,5 +1,6 @@
-// Adds partitions to a topic, for `alter` and for Kafka's CreatePartitions. Unless the caller forces the change, the nodes
-// are first asked whether it would harm anybody. That check protects against mistakes and is not atomic with the change.
+// Adds partitions to a topic, for `alter` and for Kafka's CreatePartitions. Unless the caller forces the change, the
+// nodes are first asked whether the topic remembers idempotency keys or is used by clients of earlier releases. That
+// check only guards against mistakes, because it is not atomic with the change.
 
 import { QuorateError } from '@quorate/protocol'
 import { s, topicOptions, type ValueOf } from '@quorate/protocol/private'
@@ -22,13 +23,13 @@ const leadersWaitMs = 3000
 const retryMs = 100
 
 const useSchema = s.inline({
-  /** The partitions that the node leads, and for which it has therefore answered. */
+  /** The partitions that the node leads. `remembersKeys` covers only these. */
   led: s.list(s.count),
   remembersKeys: s.flag,
   olderClients: s.count,
 })
 
-/** The peer request for what a node knows about the use of a topic. */
+/** Asks a node whether a topic remembers idempotency keys there, and how many older clients use it. */
 export const topicUseMethod: PeerMethod<
   { readonly topicId: number },
   ValueOf<typeof useSchema>,

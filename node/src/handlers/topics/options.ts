@@ -46,7 +46,7 @@ function* handleAlter(context: Context, request: ApiRequest<'alter'>): ReplyTask
     const options = ['partitions', 'replicas', ...topicOptionList.map((option) => option.name)]
     throw invalidRequest(`there is nothing to change; give at least one of ${options.join(', ')}`)
   }
-  // The growth is checked first and made last, so that a refused request changes nothing.
+  // Check the new partition count first and add the partitions last, so that a refused request changes nothing.
   const grown =
     partitions === undefined
       ? undefined

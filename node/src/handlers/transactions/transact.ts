@@ -116,7 +116,7 @@ function serveTransact(context: TransactContext, request: ApiRequest<'transact'>
         ? refusalOf(context, request, transactNeeds(operation, asked.topicId))
         : undefined
       if (refusal !== undefined) throw refusal
-      // An older client may still finish a transaction whose records are held.
+      // Refuse only the batches of an older client, so that it can still finish a transaction that it has begun.
       const tooOld =
         'batch' in operation && operation.batch.byteLength > 0
           ? context.olderClients.admit(request.caller, context.metadata().topicById(topicId))

@@ -1,6 +1,7 @@
-// Schedules compaction at a partition's leader, and proposes its log entries. A *run* confirms the topic's options, waits
-// for the node's turn, extends the key map, and carries out a pass if pass-plan.ts finds one due. It starts when the log
-// has grown by a step, or when old records call for it. README.md has the invariants.
+// Schedules compaction at a partition's leader, and proposes its log entries. A *run* checks that the topic's options
+// are up to date, waits until no other partition of this node is being compacted, extends the key map, and carries out
+// a pass if pass-plan.ts finds one due. A run starts when the log has grown by `stepBytesOf`, or when old records or
+// expired tombstones make a periodic pass due. README.md has the invariants.
 
 import { QuorateError } from '@quorate/protocol'
 import { runTask, type Task, waitFor } from '../../api/task.ts'
@@ -44,29 +45,31 @@ export interface CompactionDependencies {
   readonly node: NodeCompaction
   readonly pins: RetentionPins
   readonly event: TellEvent
-  /** Calls `run` in a later turn, once this node has all metadata committed before the call. */
+  /** Calls `run` asynchronously, once this node has applied all metadata that was committed before the call. */
   whenCaughtUp(run: () => void): void
-  /** Returns the cluster time, or undefined if ages cannot be trusted. */
+  /** Returns the cluster time, or undefined if the clock cannot be trusted to measure the age of records. */
   trustedNowMs(): number | undefined
   /** Lets retention delete the segments that have become unnecessary. */
   retire(): void
 }
 
-/** One run. Its task is abandoned by never resuming it. */
+/** The state of one run. To abandon the run, the service simply never resumes its task. */
 interface Run {
-  /** The options and the first readable offset when its pass was planned. No change is proposed once they differ. */
+  /** The options and the first readable offset that the run relies on. It is abandoned if either changes. */
   basis?: { readonly config: TopicConfig; readonly readableFrom: number }
-  /** What it wants to append next. */
+  /** The change or log-start entry that the run is waiting to append. */
   pending?: KeepChange | Pick<LogStart, 'roll' | 'floor'> | undefined
   /** The task continues with `resume` once `isOver` returns true. */
   waiting?: { isOver(): boolean; resume(): void } | undefined
 }
 
-/** The size of the `keep` changes that may be uncommitted at a time. */
+/** The maximum total size of the `keep` changes that are proposed but not yet committed. */
 const uncommittedBytesMax = 2 * 1024 * 1024
-/** The pause after a run that has failed or met an obstacle. */
+/** The pause after a run that has failed, or has stopped at a record that cannot be compacted (an obstacle). */
 const retryMs = 5000
-/** A run that meets an obstacle is repeated to see whether that has gone, after this multiple of its duration. */
+/**
+ * After an obstacle, the service pauses for this multiple of the run's duration, and then checks whether it is gone.
+ */
 const obstaclePauseFactor = 50
 
 export class CompactionService implements LeaderService, Compactor {
@@ -155,7 +158,7 @@ export class CompactionService implements LeaderService, Compactor {
     }
     let byteLength = 0
     if ('kind' in pending) {
-      // A pass stops on a full disk, whose reserve is for work that frees space at once.
+      // Stop the pass if the disk is full. The reserved space is only for work that frees space immediately.
       if (pending.batch.count > 0 && this.#leadership.storage.writable() !== undefined) {
         this.#pause()
         return
@@ -232,11 +235,11 @@ export class CompactionService implements LeaderService, Compactor {
   *#work(run: Run): Task {
     const { machine } = this.#leadership
     const { node, whenCaughtUp } = this.#dependencies
-    // Outdated options could remove records that the current ones keep.
+    // Catch up with the metadata first. With outdated options, the pass could remove records that must be kept.
     yield* waitFor((resume) => whenCaughtUp(() => this.#inRun(run, resume)))
     yield* this.#until(run, () => this.#uncommitted.length === 0)
     const config = this.#leadership.config()
-    // The next call of `tick` makes a run due again, unless this one gets further.
+    // If this run ends before it sets the real value below, the next `tick` makes another run due.
     this.#dueLogBytes = Infinity
     if (config === undefined) return
     run.basis = { config, readableFrom: machine.readableFrom }
@@ -264,7 +267,10 @@ export class CompactionService implements LeaderService, Compactor {
     return nextOffset > lastRoll.offset && isOverdue(facts, lastRecordsTimeMs)
   }
 
-  /** Without a stored map, the whole log must be read. That waits until the log has grown by half. */
+  /**
+   * Returns true if the run should extend the key map. Without a stored map, that means reading all uncovered records,
+   * so it waits until the log has grown by half or a periodic pass is due.
+   */
   #isWorthMapping(facts: PassFacts): boolean {
     if (isPeriodicDue(facts)) return true
     const grownBytes = facts.machine.logBytes - this.#mapped.logBytes
@@ -306,7 +312,7 @@ export class CompactionService implements LeaderService, Compactor {
     retire()
   }
 
-  /** Returns the leader's context for a pass, which is not continued once its run has been abandoned. */
+  /** Returns the leader's context for a pass. It drops the pass's callbacks once the run has been abandoned. */
   #contextOf(run: Run): LogReading {
     const leadership = this.#leadership
     const { host, machine, decoder } = leadership

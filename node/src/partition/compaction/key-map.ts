@@ -1,6 +1,7 @@
 // Maps the keys of a partition's uncovered records to their last offsets, so that a pass can tell which records have
 // been replaced. It stores a 128-bit hash of each key instead of the key, in open-addressed tables of typed arrays. The
-// hash is not cryptographic: whoever can write a colliding key to a topic can also overwrite the key itself.
+// hash need not be cryptographic, because whoever can write a colliding key to a topic can also overwrite the key
+// itself.
 import type { KeyedRecord } from '../leader/packed-records.ts'
 
 /** A slot has four words of the hash, the record's size, one unused word, and the offset as a 64-bit float. */
@@ -98,7 +99,7 @@ export class KeyMap {
     return this.#tables.reduce((sum, { words }) => sum + words.byteLength, 0)
   }
 
-  /** Notes a record of `sizeBytes`, which must be above 0. Returns false, and does nothing, if the map is full. */
+  /** Stores a record as the last of its key. `sizeBytes` must be above 0. Returns false if the map is full. */
   set(record: KeyedRecord, sizeBytes: number): boolean {
     if (record.keyFrom >= 0) {
       const number = hashKey(record)
@@ -122,8 +123,8 @@ export class KeyMap {
   }
 
   /**
-   * Returns true if the map has a later record with this key. If the record is the one that the map has, the key is
-   * removed, because a pass asks about an uncovered record only when it covers it.
+   * Returns true if the map has a later record with this key. If this record is the last of its key, the key is removed
+   * from the map. That is safe, because a pass asks about an uncovered record only while it covers that record.
    */
   isReplaced(record: KeyedRecord, sizeBytes: number): boolean {
     if (record.keyFrom >= 0) {

@@ -1,5 +1,6 @@
-// What the compacting leaders of one node share: the turn to run a pass, the memory for the key maps that they keep between
-// passes, and the counters. One pass runs at a time, which bounds the memory and the disk space that passes need.
+// Holds the state that all partition leaders of a node share for compaction: the queue for running a pass, the cache of
+// key maps between passes, and the counters. One pass runs at a time, which bounds the memory and the disk space that
+// passes need.
 
 import { limits } from '../../limits/limits.ts'
 import type { KeyMap } from './key-map.ts'

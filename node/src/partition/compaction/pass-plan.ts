@@ -28,14 +28,16 @@ export interface PassPlan {
 
 /** A pass is due when the log is this many times as large as its live records. */
 const sizeFactor = 2
-/** The factor is lowered to stay within `retentionBytes`, but not below this, where most of the log would be copied. */
+/**
+ * `sizeFactor` is lowered to fit `retentionBytes`, but not below this value, or each pass would copy most of the log.
+ */
 const sizeFactorMin = 1.25
 /** The leader checks the size of the log each time that it has grown by this share. */
 const stepShare = 1 / 10
-/** Periodic passes are so rare that they rewrite no more than this on average. */
+/** Periodic passes are spaced out so that they rewrite at most this many bytes per millisecond on average. */
 const periodicBytesPerMs = 64
 const rangeBytesMax = 256 * 1024
-/** In the size of a range, a record counts as at least this, because readers get a batch header for it. */
+/** A record counts as at least this many bytes of its range, because a reader may get a batch header for each one. */
 const recordWeightMin = 64
 
 export function rangeBytesOf({ segmentBytes }: TopicConfig): number {
@@ -58,15 +60,15 @@ export function retirableRoll(
 }
 
 /**
- * Returns a log start that the machine accepts. If it deletes survivors or uncovered records, it comes from retention, and
- * must then raise the floor. `part` is the state at the end of the log.
+ * Adds a floor to a log start that deletes survivors or uncovered records. Only retention deletes those, and the
+ * machine accepts such a log start only with a floor. `part` is the state at the end of the log.
  */
 export function withFloor(logStart: LogStart, machine: PartitionMachine, part: Kept): LogStart {
   const isLossless = part.end === 0 || logStart.index <= retirableRoll(machine, part).index
   return isLossless ? logStart : { ...logStart, floor: logStart.offset }
 }
 
-/** Returns the size of the log without the segments that only wait to be deleted. */
+/** Returns the size of the log without the segments that are already compacted and can be deleted. */
 export function neededBytesOf(machine: PartitionMachine): number {
   return machine.logBytes - retirableRoll(machine).logBytes
 }
@@ -92,7 +94,7 @@ function agedRolls(facts: PassFacts): readonly RollPoint[] {
 
 export type MappablePoint = Pick<RollPoint, 'offset' | 'logBytes'>
 
-/** Returns the point up to which records may replace older ones. */
+/** Returns the point up to which the key map may be extended. Later records are too young to replace older ones. */
 export function mappablePoint(facts: PassFacts): MappablePoint {
   const { machine, config } = facts
   if (topicOption(config, 'minCompactionLagMs') > 0)
@@ -118,7 +120,10 @@ export function mayCover(facts: PassFacts): boolean {
   return coverableRolls(facts).length > 0
 }
 
-/** Returns the time for which a periodic pass lets its work wait, because it may have to rewrite all ranges. */
+/**
+ * Returns the minimum delay of a periodic pass. It grows with the size of the survivors, because the pass may rewrite
+ * them all.
+ */
 function periodicWaitMs(machine: PartitionMachine): number {
   return Math.floor(machine.part(kept).keptBytes / periodicBytesPerMs)
 }
@@ -129,14 +134,14 @@ export function isOverdue(facts: PassFacts, recordsTimeMs: number): boolean {
   return isOlder(facts, recordsTimeMs, Math.max(config.segmentMs, periodicWaitMs(machine)))
 }
 
-/** Returns true if a tombstone that was first kept at this steady time has been expired for `extraMs`. */
+/** Returns true if a tombstone expired more than `extraMs` ago. `keptMs` is the steady time of its first pass. */
 export function hasExpired(facts: PassFacts, keptMs: number, extraMs = 0): boolean {
   const retentionMs = topicOption(facts.config, 'deleteRetentionMs')
   const { jumpsMs } = facts.machine.part(kept)
   return keptMs > 0 && isOlder(facts, keptMs + jumpsMs, retentionMs + extraMs)
 }
 
-/** Returns true if old records or expired tombstones call for a pass, whatever the size of the log. */
+/** Returns true if old records or expired tombstones make a pass due, whatever the size of the log. */
 export function isPeriodicDue(facts: PassFacts): boolean {
   const { machine } = facts
   const from = uncoveredFrom(machine)
@@ -158,7 +163,8 @@ export function planPass(
   if (roll === undefined && !isPeriodic) return undefined
   const part = machine.part(kept)
   const wantedEnd = Math.min(roll?.offset ?? 0, map.to)
-  // Deleted records are left to retention, which may already have proposed a log start beyond `wantedEnd`.
+  // Do not move `end` if the pass would cover only deleted records. Retention may already have proposed a log start
+  // beyond `wantedEnd`.
   const end = wantedEnd > machine.readableFrom ? Math.max(part.end, wantedEnd) : part.end
   // If the map stops short of `roll`, the segments after its end stay, and so can the ranges in them.
   const retired = machine.rolls.findLast(
@@ -169,7 +175,7 @@ export function planPass(
     (range.index <= (retired?.index ?? 0) ||
       range.checkedTo < end ||
       (isPeriodic && hasExpired(facts, range.tombstoneMs)))
-  // A small range is merged into a neighbour that is being written, so that the number of ranges follows their size.
+  // Merge a small range into a neighbour that is being written anyway, so that small ranges do not accumulate.
   const smallBytes = rangeBytesOf(facts.config) / 2
   const ranges = part.ranges.filter((range, at, all) => {
     if (isDue(range)) return true
@@ -190,7 +196,8 @@ function rollForSize(
   const { logBytes: fromBytes } = retirableRoll(machine)
   const { keptBytes } = machine.part(kept)
   const sizeBytes = mappable.logBytes - fromBytes - heldBytesOf(machine)
-  // The live size is unknown if the map is incomplete. The pass then rewrites all ranges, which must be worth it.
+  // The live size is unknown if the map is incomplete. A pass would then rewrite all ranges, so it runs only if the log
+  // is much larger than they are.
   if (map.to < mappable.offset)
     return sizeBytes >= sizeFactor * keptBytes ? rolls.at(-1) : undefined
   const liveBytes = map.liveBytes + keptBytes
@@ -212,7 +219,7 @@ export function floorForRetention(facts: PassFacts): number | undefined {
   const { retentionMs, retentionBytes } = retentionOf(facts.config)
   const { ranges, jumpsMs, end } = machine.part(kept)
   if (ranges.length === 0 || (retentionMs < 0 && retentionBytes < 0)) return undefined
-  // This counts the bytes after a range: those of the later ranges, and those of the segments that are not covered.
+  // `laterBytes` is the size of everything after a range: the later ranges, and the uncovered segments.
   const covered = machine.rolls.findLast(({ offset }) => offset <= end) ?? machine.logStart
   const coveredBytes = sumOf(ranges.filter(({ index }) => index <= covered.index))
   let laterBytes = machine.logBytes - covered.logBytes + coveredBytes - heldBytesOf(machine)

@@ -1,5 +1,5 @@
-// The work of compaction at one leader: it reads the log to extend the key map, and copies the survivors that a plan
-// calls for. Both are tasks, which continue inside the partition actor. compaction-service.ts runs them.
+// Carries out the two steps of a compaction pass: reading the log to extend the key map, and copying the survivors that
+// the plan selects. Both steps are tasks, which compaction-service.ts runs inside the partition actor.
 
 import { allocate, batchHeaderBytes } from '@quorate/protocol'
 import { maxKafkaBatchBytes } from '@quorate/protocol/private'
@@ -28,11 +28,13 @@ export interface PassDependencies {
 const readBytes = 1024 * 1024
 /** The number of records that are examined before the event loop may get a turn. */
 const stepRecords = 2048
-/** The largest record that fits into an uncompressed batch. The rest is its length, its attributes and two deltas. */
+/**
+ * The largest key, value and headers that fit into a batch. The record's length, attributes and deltas take 6 bytes.
+ */
 const contentBytesMax = maxKafkaBatchBytes - batchHeaderBytes - 6
 
 export class CompactionPass {
-  /** Set when the work has stopped early at a record. The map must then be discarded. */
+  /** The record at which the pass has stopped early, if any. The map must then be discarded. */
   obstacle: Obstacle | undefined
   readonly #dependencies: PassDependencies
   readonly #leadership: LogReading

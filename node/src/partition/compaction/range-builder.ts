@@ -1,5 +1,5 @@
-// Gathers the survivors of a pass into ranges, and makes a `keep` change of each. A change replaces whole ranges, so the
-// caller adds the survivors of an old range together.
+// Gathers the survivors of a pass into ranges, and makes a `keep` change of each. A change replaces whole ranges, so
+// the caller must add all survivors of an old range in one call.
 
 import { chunksOf } from '@quorate/protocol'
 import { retentionOf, type TopicConfig } from '../../metadata/topic-config.ts'
@@ -38,7 +38,7 @@ export class RangeBuilder {
   #count = 0
   #weight = 0
 
-  /** `lastOffset` is that of the log's last record. Its tombstone cannot expire, and so does not call for a pass. */
+  /** `lastOffset` is the offset of the log's last record. A tombstone there cannot expire, so it makes no pass due. */
   constructor(config: TopicConfig, checkedTo: number, lastOffset: number) {
     const { retentionMs } = retentionOf(config)
     this.#checkedTo = checkedTo

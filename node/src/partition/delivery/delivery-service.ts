@@ -347,7 +347,8 @@ export class DeliveryService implements LeaderService, LedPartition {
         const offset = compactedFrom ?? found.value
         this.writer.add({ kind: 'start', groupId, offset })
         if (this.mayCount) this.writer.add({ kind: 'count', groupId, offset })
-        // The join was checked before a pass overtook it, or a pattern has registered the group without a join.
+        // Count the compacted records that a native group cannot read as lost. This happens if a pass ran after the
+        // join was checked, or if a pattern registered the group without a join.
         if (offset < found.value && record.protocol !== 'kafka')
           this.#overtake(cursorAt(groupId, offset, 0, this.leadership.machine.gaps), found.value)
         this.#followAfterCommit(groupId, true)

@@ -503,7 +503,8 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
 
 /**
  * Resolves a start position to an offset. The result is never below the log start, even if that start is not
- * committed yet. `compactedFrom` is the position itself if compaction has kept records between it and the result.
+ * committed yet. If that skips records which exist only as compaction's copies, `compactedFrom` is the offset that was
+ * asked for.
  */
 export function findStart(
   leadership: LeaderContext,

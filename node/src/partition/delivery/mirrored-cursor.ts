@@ -41,7 +41,10 @@ export class MirroredCursor {
     this.#willExist = this.exists
   }
 
-  /** Whether the partition has a cursor, which it gets at the group's first commit for it, or when it is added. */
+  /**
+   * Whether the group has a cursor here. It gets one at its first commit for this partition, or when this partition is
+   * added to its topic.
+   */
   get exists(): boolean {
     return this.#leadership.machine.part(cursors).get(this.#groupId) !== undefined
   }

@@ -45,7 +45,10 @@ export class CommitNotifier {
     return this.#unreleased.has(id)
   }
 
-  /** Calls `done` when all participants have released a commit, or when the leadership ends. The result cancels that. */
+  /**
+   * Calls `done` when all participants have released a commit, or when the leadership ends. Returns a function that
+   * cancels the call.
+   */
   whenReleased(id: string, done: () => void): () => void {
     const watchers = this.#watchers.get(id) ?? new Set()
     if (this.has(id)) this.#watchers.set(id, watchers.add(done))

@@ -173,7 +173,7 @@ export class HeldService implements LeaderService, LedHolds {
     this.#proposed.push({ ...commit, index })
   }
 
-  /** Returns true if a participant has yet to release this commit, which may itself be uncommitted in Raft. */
+  /** Returns true until all participants have released this commit, even if Raft has not committed its entry yet. */
   isReleasing(id: string): boolean {
     return this.#notifier.has(id) || this.#proposed.some((commit) => commit.id === id)
   }
@@ -298,7 +298,8 @@ export class HeldService implements LeaderService, LedHolds {
     if (operation.kind === 'cancel') return judgeCancel(operation.number, draft)
     if (operation.kind === 'find-timer') return judgeFindTimer(operation, draft)
     const before = this.hold(operation.id)
-    // A client can make any partition announce a commit under this id. An error would make that partition retry forever.
+    // Ignore a native release of a Kafka transaction. A client can cause one by committing this id at any partition,
+    // and an error would make that partition retry forever.
     if (before?.kafka && operation.kind === 'release' && 'byCoordinator' in operation)
       return 'unknown'
     if (before?.kafka && ('byClient' in operation || 'batch' in operation)) {

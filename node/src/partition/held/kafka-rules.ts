@@ -24,7 +24,7 @@ export type HoldRefusal = Exclude<TransactResult, string>
 
 /**
  * Holds a batch whose sequence number is the next one, and returns its provisional offset. That is the offset which
- * the batch gets if nobody else writes to the partition. The entry must have been reserved, and must have the time.
+ * the batch gets if nobody else writes to the partition. The caller must have called `draft.reserve` and `tellTime`.
  */
 export function judgeKafkaHold(
   { id, home }: OpenKafkaTransaction,
@@ -59,8 +59,9 @@ export function judgeKafkaHold(
 }
 
 /**
- * Returns an error unless this transaction holds the batch that a duplicate repeats, which is in the entry at `index`.
- * A client that reuses the sequence numbers of an aborted transaction must not be told that its records are stored.
+ * Checks a duplicate batch, whose original is in the entry at `index`. Returns an error unless that original belongs to
+ * this transaction. A client that reuses the sequence numbers of an aborted transaction must not be told that its
+ * records are stored.
  */
 export function unlessHeldAlready(
   { id }: OpenKafkaTransaction,
@@ -77,8 +78,8 @@ export function unlessHeldAlready(
 }
 
 /**
- * Commits this partition's share. An empty share is logged too. That refuses a batch which is still on its way, and it
- * lets the check of a backup tell an empty share from a lost one.
+ * Commits this partition's share of a transaction. The commit is logged even if the share is empty, so that a late
+ * batch is refused, and so that the verification of a backup can tell an empty share from a lost one.
  */
 export function judgeKafkaRelease(
   { id, home }: OpenKafkaTransaction,

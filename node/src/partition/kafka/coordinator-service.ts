@@ -37,7 +37,7 @@ export interface LocalCoordinator {
 interface CoordinatorDependencies {
   readonly kafka: LocalCoordinator
   readonly held: { readonly others: OtherPartitions }
-  /** The random bits of transaction ids. The moves of dead letters are transactions too, so they share this source. */
+  /** Draws the random bits of transaction ids. Moves of dead letters are transactions too, and use the same source. */
   readonly moves: { readonly draw: () => number }
   readonly metadata: () => MetadataMachine
 }
@@ -289,7 +289,10 @@ export class CoordinatorService implements LeaderService {
     this.#proposedBytes += byteLength
   }
 
-  /** Asks each participant once to drop its batches. One that misses this asks the coordinator at the deadline. */
+  /**
+   * Tells each participant to drop its batches, without retries. A participant that misses this request asks the
+   * coordinator at the deadline.
+   */
   #tellOfAborts(aborted: readonly Commit[]): void {
     const shares = aborted.flatMap(({ id, others }) => others.map((shard) => ({ id, shard })))
     for (const [key, own] of groupBy(shares, ({ shard }) => shardKey(shard))) {

@@ -167,17 +167,19 @@ export class GroupDirectory {
     return NONE
   }
 
-  /** Checks whether a transaction may store these offsets at its commit. A sender that names no member always may. */
+  /** Checks whether a transaction may commit these offsets. The membership is checked only if the sender names one. */
   admitPending(name: string, sender: KafkaMembership, offsets: readonly CommittedOffset[]): number {
     const namesMember = sender.generationId >= 0 || sender.memberId !== ''
     const refusal = namesMember ? this.admitCommit(name, sender) : NONE
-    // A member of the current generation may still await its assignment. Producers take a refusal for that as fatal.
+    // Accept a member that still awaits its assignment, because producers treat REBALANCE_IN_PROGRESS as fatal.
     if (refusal !== NONE && refusal !== kafkaErrors.REBALANCE_IN_PROGRESS) return refusal
     const fits = this.#groups.has(name) || this.#groups.size < limits.kafkaGroupsMax
     return fits && this.#host.stored.hasRoomFor(name, offsets) ? NONE : POLICY_VIOLATION
   }
 
-  /** Takes over the offsets that the commit of a transaction has logged. No limit can refuse them any more. */
+  /**
+   * Indexes the offsets that a transaction has committed. No limit is checked, because the commit is already decided.
+   */
   adopt(name: string, offsets: readonly CommittedOffset[]): void {
     const group = this.#groups.get(name) ?? this.#create(name, noGeneration)
     for (const committed of offsets) this.#index(group, committed)

@@ -62,7 +62,7 @@ export interface ReleasingOutcome extends KafkaOutcome {
 const { NONE, INVALID_TXN_STATE, POLICY_VIOLATION } = kafkaErrors
 /** The error after which a client repeats its request over the same connection. */
 const tryAgain = kafkaErrors.COORDINATOR_LOAD_IN_PROGRESS
-/** The last epoch that a producer is given. A deadline may raise it once more, to the largest 16-bit integer. */
+/** The highest epoch that a producer is given. A timeout can bump it once more, to the largest 16-bit integer. */
 const epochMax = 32_766
 const forgottenAtOnce = 1000
 
@@ -90,7 +90,7 @@ export class TransactionDirectory {
     for (const { name, open } of host.stored.all()) if (open) this.#index(name, open)
   }
 
-  /** The cluster time before which no deadline passes. */
+  /** A cluster time at or before the earliest deadline of an open transaction. `tick` must be called then. */
   get dueMs(): number {
     return this.#dueMs
   }
@@ -122,12 +122,12 @@ export class TransactionDirectory {
     // Producer ids start at 1. A starting producer sends -1, or 0 if it is @platformatic/kafka.
     const claimed = producerId > 0 && producerEpoch >= 0 ? { producerId, producerEpoch } : undefined
     const resumes = claimed !== undefined && identityError(row?.state.resumable, claimed) === NONE
-    // A producer that names an identity must have the current one or the resumable one. Any other has been fenced.
+    // A producer that sends an id and an epoch is fenced unless they are the current or the resumable ones.
     if (row && claimed && !resumes && identityError(row.state, claimed) !== NONE)
       return refused(kafkaErrors.INVALID_PRODUCER_EPOCH)
     if (row === undefined && !this.#hasRoomForId(name)) return refused(POLICY_VIOLATION)
-    // A producer that resumes gets the current epoch, and any other the next. A new transactional id, or one that has
-    // used up its epochs, gets a new producer id.
+    // A producer that resumes gets the current epoch. Any other producer gets the next epoch. A new transactional id,
+    // or one that has used up its epochs, gets a new producer id.
     if (row === undefined || !resumes || row.state.producerEpoch > epochMax) {
       const next =
         row === undefined || row.state.producerEpoch >= epochMax
@@ -156,7 +156,8 @@ export class TransactionDirectory {
     for (const each of known) added.delete(shardKey(each))
     if (row.open !== undefined && added.size === 0) return NONE
     if (known.length + added.size > heldLimits.partitions) return POLICY_VIOLATION
-    // Commits keep their lists of partitions until all have released, which takes long if one has no quorum.
+    // Apply backpressure if unreleased commits use too much memory. A commit keeps its list of partitions until all of
+    // them have released it, which takes long if one has no quorum.
     if (this.#host.commits.byteLength > limits.kafkaTransactionBytesMax) return tryAgain
     const id = row.open?.id ?? this.#newId(row.state.timeoutMs)
     if (id === undefined) return tryAgain
@@ -209,7 +210,10 @@ export class TransactionDirectory {
     return { errorCode: NONE, releasing: [open.id] }
   }
 
-  /** Aborts the transactions whose deadline has passed. With `isThorough`, it also notices a jump of the clock. */
+  /**
+   * Aborts the transactions whose deadline has passed. With `isThorough`, it checks them even before `dueMs`, to find
+   * deadlines that a jump of the clock has made invalid.
+   */
   tick(isThorough: boolean): void {
     const nowMs = this.#host.clusterTimeMs()
     if (nowMs < this.#dueMs && !isThorough) return
@@ -241,7 +245,9 @@ export class TransactionDirectory {
     return row === undefined || refusal !== NONE ? refusal : row
   }
 
-  /** Returns a row. If its transaction is past the deadline, that is aborted first, and the epoch is raised. */
+  /**
+   * Returns the row of a transactional id. If its transaction has timed out, this first aborts it and bumps the epoch.
+   */
   #current(name: string): TransactionalIdRow | undefined {
     const { stored, commits } = this.#host
     const nowMs = this.#host.clusterTimeMs()
@@ -264,8 +270,8 @@ export class TransactionDirectory {
   }
 
   /**
-   * Returns the id of a new transaction, or undefined if none can be opened at the moment. Either too many outcomes must
-   * be remembered, or the clock has gone back, so that the deadline counts as passed.
+   * Returns the id of a new transaction, or undefined if none can be opened at the moment. That happens if the table of
+   * recent outcomes is full, or if the clock has gone back and the new deadline counts as passed.
    */
   #newId(timeoutMs: number): string | undefined {
     const { commits } = this.#host

@@ -22,7 +22,10 @@ export interface LeaderAddress {
   readonly term: number
 }
 
-/** Says that compaction cannot pass an offset until the record there is replaced or deleted. */
+/**
+ * A record at which compaction stops. A record that is too large can be replaced or deleted, but a batch that cannot be
+ * decoded must be deleted, because its keys are unknown.
+ */
 export interface Obstacle {
   readonly offset: number
   readonly reason: 'its batch cannot be decoded' | 'its record is too large without compression'
@@ -64,7 +67,7 @@ export interface LeaderContext {
   intakeRefusal(others?: readonly number[]): string | undefined
   /** Works like `intakeRefusal`, but counts nothing. */
   wouldRefuse(): string | undefined
-  /** Returns the record that compaction cannot pass, if there is one. */
+  /** Returns the record at which compaction has stopped, if there is one. */
   compactionObstacle(): Obstacle | undefined
   /** Returns the wall-clock time that the nodes agree on. */
   clusterTimeMs(): number

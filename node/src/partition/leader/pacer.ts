@@ -6,7 +6,7 @@ import { TimeShares, turnMs } from '../../access/time-shares.ts'
 
 type PacerHost = Pick<Host, 'monotonicMs' | 'nextTurn' | 'setTimer'>
 
-/** The longest pause after a step. A step also seems long if the whole process was stopped meanwhile. */
+/** The longest pause after a step. It is capped because a step also seems long if the process was suspended in it. */
 const pauseMsMax = 100
 
 export class Pacer {
@@ -19,8 +19,8 @@ export class Pacer {
    */
   readonly #waiting: (() => void)[] = []
   /**
-   * The end of the pause that follows a step which took more than a turn's time. A send needs many turns of the event
-   * loop, so it would take seconds if each of them had such a step.
+   * No step runs before this time. A step that takes longer than `turnMs` is followed by a pause, because a send needs
+   * many turns of the event loop, and would take seconds if each turn had such a step.
    */
   #pausedUntilMs = Number.NEGATIVE_INFINITY
 

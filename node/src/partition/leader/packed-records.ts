@@ -1,6 +1,6 @@
 // Packs the records that survive compaction, and turns them back into record batches for readers. They are not stored
 // as batches, because a batch has no gaps in its offsets, and a header for each survivor could be larger than the record.
-// Each delta refers to the previous record of the range, and is the whole value in the first one:
+// Each delta is relative to the previous record of the range, or to 0 in the first record:
 //
 //   packed  = *(offset-delta:varlong stored-delta:varlong timestamp:varlong kept-time:varlong length:varint content)
 //   content = key value header-count *header                    ; as in a record batch
@@ -36,7 +36,7 @@ export interface RawRecord extends KeyedRecord {
   readonly timestampMs: number
   /** The time at which the record was originally appended. */
   readonly storedMs: number
-  /** The steady time at which a tombstone was first kept. It is 0 before that, and for other records. */
+  /** The steady time (see `Kept.jumpsMs`) at which a pass first copied this tombstone. Otherwise it is 0. */
   readonly keptMs: number
 }
 
@@ -95,7 +95,7 @@ export function rawRecordsOf(
   return records
 }
 
-/** Returns the records of a range. They refer to `packed`. */
+/** Returns the records of a range. They point into `packed`, which is not copied. */
 export function unpackRecords(packed: Uint8Array): RawRecord[] {
   const reader = new VarintReader(packed)
   const records: RawRecord[] = []
@@ -114,7 +114,7 @@ export function unpackRecords(packed: Uint8Array): RawRecord[] {
 /** The largest size of a packed record's fields before its content. */
 const headBytesMax = 4 * 8 + 5
 
-/** Collects the records of one range after another. It copies each record, so the caller may reuse its buffer. */
+/** Packs records into ranges, one range at a time. It copies each record, so the caller may reuse its buffer. */
 export class RecordPacker {
   #bytes: Uint8Array = allocate(0)
   #byteLength = 0

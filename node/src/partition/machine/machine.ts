@@ -156,7 +156,10 @@ export class PartitionMachine {
     const start = this.#kept?.end ? this.#kept.start : this.#log.logStart.offset
     return Math.max(start, deletedBelow)
   }
-  /** Counts the readable records at or after `offset`, which must not be inside the compacted offsets. */
+  /**
+   * Counts the readable records at or after `offset`. If `offset` is below `Kept.end`, it counts all survivors, so such
+   * an offset should be the first readable one.
+   */
   recordsFrom(offset: number): number {
     const { end = 0, records = 0 } = this.#kept ?? {}
     return (

@@ -1,9 +1,8 @@
 // The part of the partition machine that keeps the state of a transaction coordinator. It remembers a commit
 // until all participants have released it and its deadline is well past. It also remembers commits that it
-// refused because a lease was lost, and in the same form the aborts of Kafka transactions. Other aborts are not
-// stored, because a transaction that is not committed by its deadline never will be.
-// Requests are judged in ../held/transaction-rules.ts. The rows are those of
-// decisions.ts, and this one:
+// refused because a lease was lost. The abort of a Kafka transaction is stored as such a refusal. Other aborts are not
+// stored, because a transaction that is not committed by its deadline never will be. Requests are judged in
+// ../held/transaction-rules.ts. The rows are those of decisions.ts, and this one:
 //
 //   unreleased = id count:uint16 *partition
 import {

@@ -90,7 +90,8 @@ export class Cursors implements Part<void> {
   objection(step: PartStep): string | undefined {
     const { entry, startOffset } = step
     if (entry.type === EntryType.logStart) {
-      // A Kafka group may still read what compaction has kept, and only the leader knows which groups those are.
+      // After compaction, the cursor of a Kafka group may stay below the log start, because that group can read the
+      // survivors. The machine cannot tell Kafka groups from native ones, so only the leader checks this.
       if (step.isCompacted) return undefined
       const passed = this.all().find((cursor) => firstAtRisk(cursor) < startOffset)
       return (

@@ -26,7 +26,10 @@ import {
 
 /** What the coordinator remembers about a transactional id between its transactions. */
 export interface TransactionalIdState extends KafkaProducerId {
-  /** The earlier identity that may ask for the current one, because a deadline or its own request has ended it. */
+  /**
+   * The previous producer id and epoch, if a timeout or that producer's own InitProducerId has replaced them. That
+   * producer is not fenced: its next InitProducerId returns the current id and epoch.
+   */
   readonly resumable: KafkaProducerId | undefined
   readonly timeoutMs: number
   /** How the last transaction of this epoch has ended. */

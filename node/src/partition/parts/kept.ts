@@ -53,7 +53,7 @@ export class Kept implements Part<void> {
     return this.end === 0 ? 0 : boundsBytes + this.#ranges.length * rangeBytes
   }
 
-  /** Returns true if the records before this log start are still readable, as far as they have survived. */
+  /** Returns true if compaction has copied all surviving records before this log start, so that they stay readable. */
   covers(startOffset: number): boolean {
     return this.end > 0 && startOffset <= this.end
   }
@@ -140,7 +140,10 @@ export class Kept implements Part<void> {
     }
   }
 
-  /** The copy shares only immutable rows. It costs little, because a leader makes one when it is elected. */
+  /**
+   * Returns a copy that shares only the immutable rows. A full copy is affordable, because it is made once per
+   * election.
+   */
   layer(): Kept {
     const copy = Object.assign(new Kept(), this)
     copy.#ranges = [...this.#ranges]

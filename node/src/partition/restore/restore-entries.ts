@@ -83,14 +83,14 @@ export function restoredOffset(
   )
 }
 
-/** Returns an offset that no history of a topic of this age has reached. */
+/** Returns an offset above any that a topic of this age can have reached, even in history that was lost. */
 function offsetAtAge(ageMs: number): number {
   return ageMs * offsetsPerMs + offsetsSpare
 }
 
 /**
- * Adds the entry with which a partition begins if it was added to a restored topic at the age `ageMs`. The lost history
- * may have had a partition with the same number, and users' databases may hold marks for its offsets.
+ * Adds the gap with which a new partition of a restored topic begins. `ageMs` is the topic's age when it grew. The lost
+ * history may have had a partition with the same number, and users' databases may hold marks for its offsets.
  */
 export function addFirstGap(run: EntryRun, ageMs: number): void {
   const offset = Math.min(offsetAtAge(ageMs), offsetMax)

@@ -18,12 +18,15 @@ function errorOf(error: QuorateError): number {
   return groupErrorOf(error)
 }
 
-/** Replaces INVALID_PRODUCER_EPOCH with PRODUCER_FENCED, which the API has from the version `since` on. */
+/** Replaces INVALID_PRODUCER_EPOCH with PRODUCER_FENCED if the request's version is `since` or later. */
 function inVersion({ version }: KafkaExchange, since: number, errorCode: number): number {
   return errorCode === INVALID_PRODUCER_EPOCH && version >= since ? PRODUCER_FENCED : errorCode
 }
 
-/** Returns an error code unless the client may use the id. A refusal that follows is then about something else. */
+/**
+ * Returns an error code unless the client may use the transactional id. This check runs first, because Kafka has
+ * different errors for a missing right on the id and on a group or topic.
+ */
 function* checkId(exchange: KafkaExchange, transactionalId: string): Task<number> {
   const body = { transactionalId }
   const outcome = yield* attempt(exchange, 'kafka-check-transactional-id', { body })
@@ -35,7 +38,7 @@ function codeOf(outcome: CallResult<KafkaOutcome>, translate: typeof errorOf): n
 }
 
 export const transactionAdapters = {
-  /** Without a transactional id, it returns a new producer id, even if the producer only asks to bump its epoch. */
+  /** A producer without a transactional id always gets a new producer id, even if it only asks to bump its epoch. */
   *InitProducerId(exchange, request) {
     const { transactionalId } = request
     const refusal = transactionalId ? yield* checkId(exchange, transactionalId) : NONE
