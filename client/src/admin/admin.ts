@@ -103,8 +103,8 @@ export interface CreateTopicOptions extends CallSettings, TopicSettings {
 /** Options of `admin.alterTopic`. Settings that you leave out keep their current values. */
 export interface AlterTopicOptions extends CallSettings, TopicSettings {
   /**
-   * Adds `partitions` although the topic remembers idempotency keys, or clients of an earlier release use it. A
-   * repeated send can then be stored again, and those clients fail. Default: false.
+   * Adds partitions even if the topic remembers idempotency keys or is used by clients of an earlier release. A
+   * repeated send can then be stored twice, and those clients fail. Default: false.
    */
   readonly force?: boolean
 }
@@ -241,7 +241,8 @@ export class Admin {
    * takes effect through moves in the background, which `clusterStatus` shows.
    *
    * A higher number of `partitions` adds empty partitions. Keys then move, so a key's new records can overtake its old
-   * ones. The call rejects with QUORATE_TOPIC_IN_USE if that needs `force`.
+   * ones. Without `force`, the call rejects with QUORATE_TOPIC_IN_USE if the topic remembers idempotency keys or is
+   * used by clients of an earlier release.
    */
   async alterTopic(topic: TopicName, options: AlterTopicOptions): Promise<TopicSummary> {
     const name = topicName(topic)

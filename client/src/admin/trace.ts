@@ -119,7 +119,7 @@ class KeySearch {
       body: {},
     })
     const { partition: given } = this.#options
-    // In a topic that has grown, the key's newest records are in its latest partition.
+    // If the topic has grown, search the key's current partition first, because it has the newest records.
     const searched = isGiven(given)
       ? [wholeNumber('partition', given)]
       : partitionCounts.map((count) => partitionForKey(this.#key, count)).reverse()

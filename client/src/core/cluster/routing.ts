@@ -38,7 +38,7 @@ export interface TopicRoute {
   replicas: readonly string[]
 }
 
-/** Returns the partition of a record with a key. A timer stays where it was before any partition was added. */
+/** Returns the partition of a record with a key. A timer is always hashed by the topic's original partition count. */
 export function keyPartition(
   { partitionCounts }: Pick<TopicRoute, 'partitionCounts'>,
   key: Uint8Array,
@@ -83,7 +83,7 @@ interface Entry {
   createdUntilMs: number
   /** When the route was last requested. */
   askedMs: number
-  /** The highest partition that somebody needs although the route lacks it. */
+  /** The highest partition that was passed to `expect` and that the route still lacks. */
   expected: number | undefined
   /** The number of consecutive requests with `expected` that have failed. */
   expectedMisses: number
@@ -92,8 +92,9 @@ interface Entry {
 /** How many consecutive replies must say that a topic is unknown before the client believes it. */
 const unknownRepliesNeeded = 2
 /**
- * After this many failures, the client accepts a route from a node that has not caught up. Catching up needs a quorum of
- * the metadata log, and one wrong partition number must not block a whole topic while there is none.
+ * After this many failed requests, the client accepts a route from a node that has not caught up with the metadata.
+ * Catching up needs a quorum of the metadata log. Without this limit, one wrong partition number would block the whole
+ * topic while that log has no quorum.
  */
 const expectedMissesMax = 3
 
@@ -150,8 +151,8 @@ export class RouteTable {
   }
 
   /**
-   * Says that a partition is needed. If the route lacks it, the next route that listeners get comes from a node that has
-   * caught up with the metadata, so it shows whether the partition has been added.
+   * Records that the caller needs a partition. If the route lacks it, the next route that listeners get comes from a
+   * node that has caught up with the metadata, so it shows whether the partition has been added.
    */
   expect(topic: string, partition: number): void {
     if (this.#closed || partition < (this.route(topic)?.leaders.length ?? 1)) return
@@ -174,7 +175,7 @@ export class RouteTable {
     if (hint.node !== undefined && hint.address !== undefined) {
       this.#connections.learn([{ id: hint.node, address: hint.address }])
     }
-    // The first leader of an added partition is how clients are told that the topic has grown.
+    // A hint about an unknown partition means that the topic has grown. Nodes send no other notification of that.
     if (entry !== undefined && known === undefined) {
       this.expect(entry.topic, partition)
       this.refresh(entry.topic, 'read')
@@ -299,7 +300,7 @@ export class RouteTable {
     if (entry.route!.leaders.some(({ address }) => address === undefined))
       this.#connections.reachFurther()
     if (entry.expected !== asked && (entry.expected ?? 0) >= length) {
-      // The partition was expected only after this request had been sent.
+      // Ask again, because this request was sent before the partition was expected.
       this.refresh(entry.topic, 'read')
       return
     }

@@ -303,7 +303,7 @@ export class ProducerCore {
     this.#placeParked(topic)
   }
 
-  /** Gives each partition after those of `kept` a lane. Queued records stay in their lanes, so none is stored twice. */
+  /** Adds a lane for each partition that `kept` lacks. Queued records stay in their lanes, so none is stored twice. */
   #addLanes(topic: ProducerTopic, route: TopicRoute, kept: readonly Lane[]): void {
     if (route.leaders.length <= kept.length) return
     const { random, limits } = this.#parts.environment

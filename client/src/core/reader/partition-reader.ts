@@ -29,9 +29,9 @@ export class PartitionReader {
   endOffset: number | undefined
   /** Whether the request for the end offset also asks if the topic has more partitions than the route. */
   asksForCounts = false
-  /** Whether the records that this partition had at the start are returned before those of the key's later partitions. */
+  /** Whether this partition is read up to `firstEndOffset` before any partition to which the key moved later. */
   precedesOthers = false
-  /** The end offset at the start. It is looked up only for `untilEnd` and `precedesOthers`. */
+  /** The end offset when the reader began. It is looked up only for `untilEnd` and `precedesOthers`. */
   firstEndOffset: number | undefined
   /** The current fetch. Replies to older fetches are dropped, so that no record is repeated. */
   attempt: WatchedRequest | undefined
@@ -76,7 +76,7 @@ export class PartitionReader {
     this.backoff = backoff
   }
 
-  /** Makes the records that this partition is known to have come before those of a partition that was just added. */
+  /** Makes the reader finish this partition's known records before it reads a partition that was just added. */
   precedeOthers(): void {
     if (this.precedesOthers) return
     this.precedesOthers = true
@@ -87,7 +87,8 @@ export class PartitionReader {
   /** Notes the end offset in a fetch reply. It is undefined if the reply had no records, so the reader is at the end. */
   sawEnd(endOffset: number | undefined): void {
     this.#seenEndOffset = endOffset ?? this.position
-    // The reported end may lie behind a gap, which the position does not pass until a record follows it.
+    // An empty reply also moves `firstEndOffset` to the position. The end that was reported earlier may lie after a
+    // gap, which the position does not pass until a record follows it.
     if (this.#usesSeenEnd && (this.firstEndOffset === undefined || endOffset === undefined))
       this.firstEndOffset = this.#seenEndOffset
   }

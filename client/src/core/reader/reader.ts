@@ -230,7 +230,7 @@ export class ReaderCore {
     const { key, partitions, untilEnd } = this.#settings
     const [first, second] = this.#partitions ?? []
     for (const reader of added) {
-      // A reader that ends never sees a later route, so it must make sure that its route lacks no partition.
+      // A reader with `untilEnd` ignores later routes, so it checks once that its route has all partitions.
       reader.asksForCounts = untilEnd && partitions === undefined && reader === first
       reader.precedesOthers =
         key !== undefined && partitions === undefined && (untilEnd || second !== undefined)
@@ -274,7 +274,7 @@ export class ReaderCore {
     return added
   }
 
-  /** Whether a partition that the key belonged to earlier still has records from before the start, which come first. */
+  /** Whether this reader must wait, because one of the key's earlier partitions still has older records to read. */
   #waitsForEarlier(reader: PartitionReader): boolean {
     if (this.#settings.key === undefined) return false
     const readers = this.#partitions ?? []

@@ -30,7 +30,7 @@ export class StartFinder {
   readonly #cancels = new Set<() => void>()
   readonly #grown: (partitionCounts: readonly number[]) => void
 
-  /** `grown` is called if a reader has `asksForCounts` and the topic has grown, before that reader's `done`. */
+  /** If a reader has `asksForCounts` and the topic has grown, `grown` is called before that reader's `done`. */
   constructor(
     calls: Calls,
     settings: StartSettings,
