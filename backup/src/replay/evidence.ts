@@ -165,7 +165,7 @@ class EvidenceReader {
       const before = this.#shares.get(id)
       this.#open(id, owner, (before?.absentParts ?? parts) - 1, isInherited)
     } else if (change.kind === 'kafka-hold' || change.kind === 'kafka-empty') {
-      // No log says how many batches the share of a Kafka transaction has, so none counts as absent.
+      // Count no batch as missing, because no log says how many batches a Kafka transaction has in a partition.
       this.#open(change.id, change.home, 0, isInherited)
       if (change.kind === 'kafka-empty') this.#decide(change.id, true)
     } else if (change.kind === 'decide') this.#decide(change.id, change.commits)

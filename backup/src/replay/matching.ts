@@ -91,8 +91,9 @@ class Matcher implements Partitions {
   /** The latest deadline of a half message in each bucket. */
   readonly #halfDeadlines: Float64Array
   /**
-   * The buckets that must be judged even if their checksum is zero. They have a share that lacks a batch, or one that
-   * is undecided although its coordinator may have finished, or an undecided share of a committed Kafka transaction.
+   * The buckets that must be judged even if their checksum is zero. Such a bucket has a share that lacks a batch, a
+   * share that is undecided although its coordinator may have finished, or an undecided share of a committed Kafka
+   * transaction.
    */
   readonly #doubted = new Set<number>()
   /** The topics to which each producer group has sent half messages. */

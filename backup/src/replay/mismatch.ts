@@ -51,7 +51,10 @@ export function isCommitGone(partitions: Partitions, key: ShardKey, id: string):
   return start === undefined ? isDeleted(partitions, key) : start.retiredCommit(id) !== 'no'
 }
 
-/** Judges a partition that has no log. If its topic still exists, it was added in history that is lost. */
+/**
+ * Returns true if a partition without a log belongs to a deleted topic. If the topic still exists, the partition was
+ * not deleted, but added in history that is lost.
+ */
 function isDeleted({ metadataIndex, starts }: Partitions, key: ShardKey): boolean {
   const { topicId } = parseShardKey(key)
   return topicId <= metadataIndex && !starts.has(shardKey({ topicId, partition: 0 }))
@@ -75,7 +78,8 @@ export function mismatchOf(
   if (verdict === undefined) return undefined
   const participants = [...new Set([...(commit?.others ?? []), ...placesOf(shares)])]
   const known = [...(commit === undefined ? [] : [commit.at]), ...placesOf(shares)]
-  // A participant logs an empty share again if the coordinator repeats a commit that it has forgotten.
+  // A partition can occur twice. It logs an empty share again if the coordinator repeats a commit that the partition
+  // has forgotten.
   const having = [...new Set(known)].filter((key) => !verdict.lacking.includes(key))
   const released = evidence.filter((each) => each.kind === 'released')
   const isKafka = owner === partitions.kafkaCoordinator
@@ -107,8 +111,9 @@ function judgeTransaction(
   const lacking = [...absent, ...broken, ...(isKafka ? open : [])]
   if (commit === undefined && !isCommitGone(partitions, coordinator, id))
     return { problem: 'repeated', lacking: [coordinator, ...lacking], isOfCut: true }
-  // The share of a Kafka transaction is known to be whole only once it is decided. It may have any number of batches,
-  // even none. A consistent backup has all of them, and its coordinator goes on notifying the participants.
+  // An undecided share of a Kafka transaction may be incomplete, because a share can have any number of batches, even
+  // none. This is no fault in a consistent backup, which has all batches, and whose coordinator notifies the
+  // participants after the restore.
   if (isKafka && lacking.length > 0 && broken.length === 0)
     return { problem: 'unconfirmed', lacking, isOfCut: commit?.isFinished !== false }
   // A share that a client has rolled back is torn in the cluster too, and says nothing about the backup.

@@ -181,7 +181,7 @@ class Salvage {
     return { shard: writer.finish(topic.name), origin }
   }
 
-  /** A partition that the metadata does not list is not copied, but the metadata of a later survivor may list it. */
+  /** Records the replicas that were not copied because the metadata lacks them. A later survivor may list them. */
   #noteUnlisted(metadata: MetadataMachine): void {
     for (const [key, replicas] of this.#survivor.replicas) {
       const { topicId, partition } = parseShardKey(key)
