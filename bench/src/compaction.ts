@@ -31,7 +31,7 @@ const keyBytes = 12
 const mib = 1024 * 1024
 /** In each round, the topic without compaction gets this share of the compacted topic's time. */
 const referenceShare = 1 / 6
-/** The part `keys` writes this many records for each key, before it measures and then again while it measures. */
+/** The number of records per key that the part `keys` writes to warm up, and then while it measures. */
 const [warmUpWrites, measuredWrites] = [3, 5]
 
 export async function compaction(options: CompactionOptions): Promise<BenchmarkResult> {

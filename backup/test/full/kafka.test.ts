@@ -106,7 +106,7 @@ test('a restore keeps committed Kafka transactions, aborts open ones, and forget
   expect(brokers.undecided()).toBe(0)
 })
 
-test('a Kafka transaction whose share is undecided is whole in a consistent backup, and doubted in a salvaged one', () => {
+test('a Kafka transaction with an undecided share passes in a consistent backup, and is unconfirmed in a salvaged one', () => {
   const cluster = TestCluster.ready('kafka-salvage', 3, { kafka: true })
   cluster.client('n1').create('out', { partitions: 3, replicas: 1 })
   const brokers = new Brokers(cluster)

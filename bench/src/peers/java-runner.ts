@@ -1,5 +1,6 @@
 // Keeps one JVM for all runs of a Java program. A new JVM would spend most of a short run compiling, which makes all
-// brokers look alike. The program reads the words of each run from one line, and ends its output with a line END.
+// brokers look alike. The program reads the arguments of each run from one line, and prints the line END after that
+// run's output.
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'

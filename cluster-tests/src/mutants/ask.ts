@@ -14,8 +14,8 @@ export class MutantProcess {
   #isBusy = false
 
   /**
-   * Rejects if the child fails, for example because a patch does not fit. The next question then starts a new child. So
-   * does a question that is asked before the previous one has its answer, as happens after a test has timed out.
+   * Rejects if the child fails, for example because a patch does not fit. The next question then starts a new child. A
+   * new child also starts if the previous question is still unanswered, as after a test has timed out.
    */
   ask(...question: Question): Promise<MutantResult> {
     if (this.#isBusy) this.stop()

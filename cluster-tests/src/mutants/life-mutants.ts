@@ -31,7 +31,7 @@ export const lifeMutants: readonly Mutant[] = [
         find: "error?.code === 'QUORATE_UNKNOWN_TOPIC' && remainingMs > 0",
         replace: "error?.code === 'QUORATE_UNKNOWN_TOPIC' && remainingMs < 0",
       },
-      // A new reader also replaces a route that is old, which would end the harm after 30 seconds.
+      // Also disable the refresh of old routes, which would otherwise hide the bug after 30 seconds.
       {
         file: 'client/src/core/reader/reader.ts',
         find: 'parts.routing.recentRoute(settings.topic)',

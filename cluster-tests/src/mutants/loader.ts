@@ -12,7 +12,7 @@ export interface Patching {
   readonly urls: readonly string[]
   /** Throws unless each patched file was loaded. */
   assertLoaded(): void
-  /** Leaves the files that are loaded from now on unchanged. */
+  /** Stops patching the files that are loaded from now on. */
   stop(): void
 }
 

@@ -31,7 +31,7 @@ test('a busy topic stays small, and its survivors keep their offsets, timestamps
   expect(rig.read(0, 1)).toEqual(rows)
 })
 
-test('every way of reading passes over the removed records', () => {
+test('every kind of read skips the removed records', () => {
   const rig = new TableRig()
   rig.write([
     ['hot0', 'gone'],
@@ -60,7 +60,7 @@ test('every way of reading passes over the removed records', () => {
   expect(Buffer.concat(fetched!.records!.pieces).readBigInt64BE()).toBe(32n)
 })
 
-test('an idle topic is compacted, and its tombstones go after their retention, except for the last record', () => {
+test('an idle topic is compacted, and its tombstones are removed after their retention, except for the last record', () => {
   const rig = new TableRig(1, { segmentMs: 1000, deleteRetentionMs: 60_000 })
   rig.write([
     ['a', '1'],
@@ -96,7 +96,7 @@ test('a jump of the clock does not make a tombstone expire', () => {
   expect(rig.state().records).toBe(2)
 })
 
-test('a record that is younger than the compaction lag is neither removed nor replaces another', () => {
+test('a record that is younger than the compaction lag is not removed, and replaces no older one', () => {
   const rig = new TableRig(1, { segmentMs: 1000, minCompactionLagMs: 60_000 })
   rig.write([
     ['a', '1'],
@@ -205,7 +205,7 @@ test('a Kafka group neither holds compaction back nor loses its position', () =>
   })
 })
 
-test('more keys than the map holds take several passes', () => {
+test('a partition with more keys than the map holds is compacted in several passes', () => {
   changeLimits({ compactionMapBytes: 16 * 16 * 32 })
   const rig = new TableRig(1, { segmentMs: 1000 })
   for (let round = 0; round < 2; round += 1)

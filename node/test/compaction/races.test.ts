@@ -1,4 +1,4 @@
-// What happens while a read or a deletion is still under way. Guarantee 83.
+// Tests passes that run concurrently with a read or with retention. Guarantee 83.
 import { decodeBatch, splitBatches } from '@quorate/protocol'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { topicConfig } from '../../src/metadata/topic-config.ts'

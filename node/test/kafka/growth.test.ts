@@ -48,7 +48,7 @@ test('a Kafka group starts at offset 0 in a partition that is added after its fi
 })
 
 // Guarantee 89.
-test('a client that announces no feature level blocks a growth while it is connected, and is refused after it', () => {
+test('a connected client of an earlier release blocks adding partitions, and is refused once they are added', () => {
   const { cluster, topicId } = new MixedRig()
   const [older, admin] = [cluster.client('n1'), cluster.client('n1')]
   const name = 'quiet'

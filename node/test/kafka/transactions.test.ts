@@ -102,7 +102,7 @@ describe('a transaction', () => {
     expect(brokers.values()).toEqual(['a'])
   })
 
-  test('that has filled the space for offsets does not stop commits that need no more', () => {
+  test('can replace an existing offset although the limit on the size of all offsets is exceeded', () => {
     const { brokers, producer } = start()
     producer.addOffsets()
     producer.offset(1)

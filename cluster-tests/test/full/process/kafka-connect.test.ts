@@ -105,7 +105,10 @@ async function startFileCopy(to: Destination, connect: ConnectWorker): Promise<P
   return { worker, carry }
 }
 
-/** Streams a table that keeps changing during all restarts. Its `carry` checks those changes, and ignores the values. */
+/**
+ * Streams a table that keeps changing during all restarts. The pipeline's `carry` checks the table's changes instead of
+ * sending values.
+ */
 async function startDebezium(to: Destination, connect: ConnectWorker): Promise<Pipeline> {
   const { worker, addConnector } = connect
   const table = stoppedAfterwards(await ChangingTable.create())

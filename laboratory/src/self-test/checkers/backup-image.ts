@@ -35,7 +35,7 @@ export interface PartitionImage extends BackupPartition {
   /** The state at the end of the log. */
   readonly machine: PartitionMachine
   readonly entries: readonly EntryFacts[]
-  /** The records of the log's own entries, after the survivors of compaction that lie below its start. */
+  /** The survivors of compaction below the log start, followed by the records of the log's own entries. */
   readonly records: readonly ImageRecord[]
 }
 

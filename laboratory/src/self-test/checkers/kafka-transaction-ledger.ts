@@ -1,8 +1,9 @@
 // Checks Kafka transactions, by comparing what their producers have asked and been told with the committed logs.
 // Guarantees 84, 85 and 86.
 //
-// An *attempt* is one transaction as its producer sees it. Its number is in each of its values and is its committed
-// offset, so the logs show which attempt everything belongs to, whichever transaction id it is stored under.
+// An *attempt* is one transaction as its producer sees it. The producer puts the attempt's number into each value, and
+// commits that number as its offset. The logs therefore show which attempt a record or an offset belongs to, even if it
+// is stored under the wrong transaction id.
 
 import { changesOf } from '@quorate/node/partition/parts/change-codec'
 import type { ChangeBatch, HeldChange } from '@quorate/node/partition/parts/held-change'
@@ -22,7 +23,7 @@ export interface KafkaAttempt {
   /** `committing` means that a commit has been sent, and its outcome is unknown. Only then may the attempt take effect. */
   state: 'open' | 'committing' | 'committed' | 'aborted'
   isOffsetAcked: boolean
-  /** Why the attempt must not be committed any more, if it has not been yet. */
+  /** If set, the reason why a commit of this attempt would be a violation from now on, such as fencing. */
   bar?: string
   /** The transaction under which it was committed. */
   commit?: LoggedCommit
@@ -67,7 +68,7 @@ export class KafkaTransactionLedger {
     this.#report = report
   }
 
-  /** Records that a producer has been given an epoch, which bars the attempts of all earlier epochs. */
+  /** Records that a producer has been given an epoch. This fences the attempts of all earlier epochs. */
   initialized(producer: KafkaProducer): void {
     this.identities.push(producer)
     for (const attempt of this.attempts) this.#barIfFenced(attempt, producer)
@@ -93,7 +94,9 @@ export class KafkaTransactionLedger {
     return record
   }
 
-  /** Records the start of a `read_uncommitted` query for a partition's end, and returns the judge of its answer. */
+  /**
+   * Records the start of a `read_uncommitted` query for a partition's end. Returns a function that checks the answer.
+   */
   askingEnd(partition: number): (end: number) => void {
     const awaited = [...this.#records.values()].filter(
       (record) => record.partition === partition && record.provisional !== undefined,
@@ -106,7 +109,7 @@ export class KafkaTransactionLedger {
     }
   }
 
-  /** Records the start of an OffsetFetch with `require_stable`, and returns the judge of an answer without an error. */
+  /** Records the start of an OffsetFetch with `require_stable`. Returns a function that checks a successful answer. */
   fetchingStable(transactionalId: string): (offset: number) => void {
     const own = this.attempts.filter(
       ({ producer, isOffsetAcked }) =>
@@ -200,7 +203,7 @@ export class KafkaTransactionLedger {
     return commit
   }
 
-  /** Checks that a commit may make an attempt take effect. */
+  /** Links an attempt to a logged commit, and reports a violation if that commit must not include it. */
   #join(commit: LoggedCommit, attempt: KafkaAttempt): void {
     if (attempt.commit === commit) return
     const name = `T${attempt.number}`

@@ -1,4 +1,4 @@
-// Adds a compacted topic to the fault plans of the kind `sim-streams`, and defines the scenes that aim at it.
+// Adds a compacted topic to the fault plans of the kind `sim-streams`, and defines the scenes that test it.
 import fc from 'fast-check'
 import type { Plan } from '../../simulator/plan/plan.ts'
 import { losses, tameBackup } from '../../simulator/plan/plan-backup.ts'
@@ -7,7 +7,7 @@ import { tameKafka } from '../../simulator/plan/plan-kafka.ts'
 import { calm } from './backup-plans.ts'
 import { at } from './group-plans.ts'
 
-/** All clients together send about this often during a plan. That fills about ten segments. */
+/** The approximate number of sends of all clients in one plan. That fills about ten segments. */
 const sendsPerPlan = 40
 
 export function withCompaction(base: Plan): fc.Arbitrary<Plan> {

@@ -1,4 +1,4 @@
-// Adds a growing topic to the fault plans of the kind `sim-streams`, and defines the scenes that aim at it.
+// Adds a growing topic to the fault plans of the kind `sim-streams`, and defines the scenes that test it.
 import fc from 'fast-check'
 import type { Plan } from '../../simulator/plan/plan.ts'
 import { tameBackup } from '../../simulator/plan/plan-backup.ts'
@@ -7,7 +7,7 @@ import { tameKafka } from '../../simulator/plan/plan-kafka.ts'
 import { tameTimers } from '../../simulator/plan/plan-timers.ts'
 import { calm } from './backup-plans.ts'
 
-/** All clients together send about this often during a plan, which limits the cost of a run. */
+/** The approximate number of sends of all clients in one plan. It limits the cost of a run. */
 const sendsPerPlan = 40
 
 export function withGrowth(base: Plan): fc.Arbitrary<Plan> {

@@ -113,7 +113,8 @@ export class MajorityLoss {
         report.partitions.find(
           ({ topic, partition }) => topic === log.topic && partition === log.shard.partition,
         ) ?? report.metadata
-      // A survivor that was catching up from a snapshot may have entries that cannot be restored without the later ones.
+      // A node that was catching up from a snapshot may lack the copies of held or compacted records. Its log is then
+      // unusable, so its entries may be lost.
       const lacksCopies = reported.reason?.includes('lacks the copies') === true
       const isDue = ({ index }: EntryFacts): boolean =>
         !lacksCopies && (reported.state !== 'partial' || index === log.end.index + 1)

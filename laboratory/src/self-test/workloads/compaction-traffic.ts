@@ -23,7 +23,7 @@ const stepMs = 120_000
 const readerSlowdown = 3
 /** A restored cluster gets this many sends, which are enough for a pass. */
 const restoredSends = 10
-/** The append time of an entry may differ by this much from the cluster time by which its leader has measured an age. */
+/** The tolerance for ages. A leader measures them by the cluster time, but the ledger by the append times. */
 const clockSlackMs = 100
 const countedEvents = new Set(['snapshot.installed', 'storage.repaired', 'raft.leader-elected'])
 
@@ -35,7 +35,7 @@ export class CompactionTraffic {
   readonly #workload: Workload
   readonly #ledger: TableLedger
   readonly #clients: TableClients
-  /** The checkers of a plan's own groups expect no other group, so such a plan has none here. */
+  /** Whether a group consumes the topic. None does in a plan with `groups`, whose checkers expect no other group. */
   readonly #hasGroup: boolean
   #isCalm = false
   #runningReaders = 0
@@ -131,13 +131,13 @@ export class CompactionTraffic {
     }
     readExactly(cluster, ledger, clients)
     clients.close()
-    // The checks of an operator's mistake create a second history.
+    // Stop checking entries, because the later checks of an operator's mistake make the log diverge on purpose.
     if (cluster.plan.mistake !== undefined) cluster.compaction.ledger = undefined
     return !cluster.violated
   }
 
   /**
-   * Follows the topic into a restored cluster that has not started yet. Returns a function that reads the table there,
+   * Sets up the ledger for a restored cluster that has not started yet. Returns a function that reads the table there,
    * writes enough for a pass, and reads it again.
    */
   restoreInto(cluster: SimulatedCluster, { backup, partitions }: BackupImage): () => void {
@@ -145,7 +145,7 @@ export class CompactionTraffic {
     const image =
       topicId === undefined ? undefined : partitions.get(shardKey({ topicId, partition: 0 }))
     if (image === undefined) return () => {}
-    // A restore moves the times in the log.
+    // Do not check ages, because a restore shifts the times in the log.
     const ledger = ledgerOf(cluster, rulesOf(this.#plan, false), () => {})
     ledger.deletedBelow = this.#ledger.deletedBelow
     for (const step of this.#ledger.steps)

@@ -43,7 +43,7 @@ export class GrowthTraffic {
   readonly #streamed: PolledRecord[] = []
   /** The places of the records that the group has received. */
   readonly #handled = new Set<string>()
-  /** The checkers of a plan's own groups expect no other group, so such a plan has none here. */
+  /** Whether a group consumes the topic. None does in a plan with `groups`, whose checkers expect no other group. */
   readonly #hasGroup: boolean
   #isStreaming = false
   #hasJoined = false
@@ -188,7 +188,7 @@ export class GrowthTraffic {
     })
   }
 
-  /** Asks until the topics have `added` more partitions than at first. Returns a test for whether they have. */
+  /** Retries `alter` until each topic has gained `added` partitions. Returns a function that is true once all have. */
   #growAll(added: number, givesUp: () => boolean): () => boolean {
     const { reader } = this.#workload
     const open = new Map([[topic, this.#plan.partitions + added]])

@@ -53,8 +53,9 @@ export class KafkaTransactionTraffic {
     const { cluster } = this.#stage
     const { kafka } = cluster
     const auditor = this.#process
-    // The policy switches the barrier on. The records have no keys, so passes must copy them all. A plan
-    // that loses a majority gets no passes, because a recovery cannot report a torn transaction that is already compacted.
+    // The topic is compacted, so that queries for its end wait for open transactions. The records have no keys, so
+    // passes must copy them all. A plan that loses a majority gets no passes, because a recovery cannot report a torn
+    // transaction that is already compacted.
     const losesMajority = (cluster.plan.backup?.loss ?? losses.none) !== losses.none
     const segmentMs = losesMajority ? undefined : cluster.plan.compaction?.segmentMs
     const compaction = { cleanupPolicy: 'compact', segmentMs }
@@ -113,7 +114,7 @@ export class KafkaTransactionTraffic {
       cluster.alarms.push(ledger.incomplete()!)
   }
 
-  /** Checks that a restored cluster refuses every identity from before the restore, and commits new transactions. */
+  /** Checks that a restored cluster refuses every producer id and epoch from before the restore. */
   resume(stage: KafkaStage, process: SimulatedClient): void {
     const client = this.#client('restored-producer', stage, process)
     this.#await(client, this.#tryLostIdentities(client), finishMs)

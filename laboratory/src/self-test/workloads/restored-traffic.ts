@@ -88,7 +88,10 @@ export class RestoredTraffic {
     }
   }
 
-  /** Adds a partition that the lost history may have had too, if the backup has the growing topic. Returns how many. */
+  /**
+   * Adds a partition to the growing topic, if the backup has that topic. The lost history may have had the same
+   * partition. Returns the number of added partitions.
+   */
   grow(): number {
     const before = this.#before.metadata.topicByName(growingTopicName)?.partitions.length
     if (before === undefined) return 0

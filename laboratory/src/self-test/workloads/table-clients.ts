@@ -21,7 +21,7 @@ const encoder = new TextEncoder()
 export class TableClients {
   /** The offsets that the native group has received. */
   readonly handled = new Set<number>()
-  /** The number of sends whose outcome is open. */
+  /** The number of sends that are still in flight. */
   unsettled = 0
   readonly #cluster: SimulatedCluster
   readonly #plan: PlanCompaction
@@ -137,7 +137,7 @@ export class TableClients {
     )
   }
 
-  /** Works like `readNatively` with a Kafka client. With `deletes`, that then deletes a few of the oldest records. */
+  /** Works like `readNatively` with a Kafka client. With `deletes`, it then deletes a few of the oldest records. */
   readByKafka(seenIndex: number, deletes: boolean, done: (isWhole: boolean) => void): void {
     this.#kafka.run(this.#fetchAll(seenIndex, deletes), done)
   }
@@ -231,7 +231,7 @@ export class TableClients {
     return { number, record }
   }
 
-  /** Counts a send as open, and returns the function that takes its outcome. */
+  /** Counts a send as in flight, and returns the callback for its outcome. */
   #sending(): (error: QuorateError | undefined) => void {
     this.unsettled += 1
     return (error) => {

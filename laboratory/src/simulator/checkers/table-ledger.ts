@@ -1,6 +1,6 @@
 // Follows the committed entries of one compacted partition, and keeps its own model of which records are readable. It
 // checks the invariants in node/src/partition/compaction/README.md, and judges what readers receive. It uses the node's
-// decoders, but none of its decisions. Guarantee 83.
+// decoders, but none of its compaction logic. Guarantee 83.
 
 import { batchesOfRecords, unpackRecords } from '@quorate/node/partition/leader/packed-records'
 import { changesOf } from '@quorate/node/partition/parts/change-codec'

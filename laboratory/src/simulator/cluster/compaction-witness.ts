@@ -11,7 +11,7 @@ import { type TableLedger, tableStepOf } from '../checkers/table-ledger.ts'
 export class CompactionWitness {
   /** The id of the compacted topic, once it exists. */
   topicId: number | undefined
-  /** It gets each entry when the first node applies it. Entries are not checked while this is undefined. */
+  /** The ledger gets each entry when the first node applies it. Entries are not checked while it is undefined. */
   ledger: TableLedger | undefined
   /** If set, it is called with the name of each log event that concerns the topic. */
   onEvent: ((event: string) => void) | undefined

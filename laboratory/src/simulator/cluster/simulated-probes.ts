@@ -38,7 +38,7 @@ export class SimulatedProbes {
 
   /** Returns the probe for the node or client that is named `owner`. */
   of(owner: string): Probe {
-    // Building and hashing a purpose costs more than drawing the number, so each is built only once.
+    // Build the label of each random draw only once, because building and hashing it costs more than the draw.
     const purposes = new Map(this.#on.map((site) => [site, `${owner}/probe/${site}`]))
     return {
       reached: (branch) => this.#count(branch),

@@ -7,7 +7,7 @@ export const growingTopicName = 'growing'
 export const growthFields = {
   /** The number of partitions with which the topic is created. */
   partitions: s.between(1, 10),
-  /** How often one partition is added. The additions are spread evenly over the time with faults. */
+  /** The number of times that one partition is added. The additions are spread evenly over the time with faults. */
   additions: s.between(1, 10),
   /** Each client sends a record or a transaction at this interval. */
   everyMs: s.between(10, 60_000),

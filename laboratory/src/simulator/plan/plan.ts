@@ -236,7 +236,7 @@ function sectionsProblem(plan: Plan): string | undefined {
   if (plan.kafka && (plan.fabric || combined?.upgradeAtMs))
     return '"kafka" cannot be used with "fabric" or "combined.upgradeAtMs"'
   if (plan.growth && !plan.kafka)
-    return '"growth" needs "kafka", which waits for their feature level'
+    return '"growth" needs "kafka", which waits for the feature level that adding partitions requires'
   if (plan.compaction && !plan.kafka)
     return '"compaction" needs "kafka", which has the settings of its Kafka reader'
   if (backup && backup.loss !== losses.none && nodes === 1)

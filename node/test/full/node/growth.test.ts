@@ -108,7 +108,7 @@ test('a topic that remembers an idempotency key grows only with force, until its
     await expect(admin.alterTopic(jobs, { partitions: 2 })).rejects.toThrow('cannot be removed')
   }))
 
-test('a page of records continues across a growth, also by key', () => {
+test('paging through records, with or without a key, continues after partitions are added', () => {
   const client = TestCluster.ready('growth-pages', 1).client('n1')
   client.call('create', 't', { partitions: 1 })
   client.produce('t', 'old', { 'q-key': moving })
@@ -139,7 +139,7 @@ test('partitions that are added one at a time get their leaders on different nod
   expect(new Set(partitionStates.map(({ replicas }) => replicas[0]!.node)).size).toBe(3)
 })
 
-test('a node that is younger than the topic hosts added partitions, and keeps them across a restart', () => {
+test('a node that joined after the topic was created hosts added partitions, and keeps them across a restart', () => {
   const cluster = TestCluster.ready('growth-younger-node', 3)
   const client = cluster.client('n1')
   client.call('create', 't', { partitions: 1, replicas: 1 })
@@ -188,7 +188,7 @@ test('a stream by key returns its backlog first, although the key moves while it
     expect(letters).toBe(`${'o'.repeat(12)}n`)
   }))
 
-test('a stream that begins with an outdated route starts added partitions where it was told', () =>
+test('a stream that begins with an outdated route applies its start position to added partitions', () =>
   withJobs(1, async (scene) => {
     const { client, cluster } = scene
     await scene.send('a')

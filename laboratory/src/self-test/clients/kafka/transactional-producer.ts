@@ -45,7 +45,10 @@ export class SimulatedTransactionalProducer {
   readonly #sequences = new Map<number, number>()
   #identity: KafkaProducer
   #hasEpoch = false
-  /** After giving up on an offset, the producer sends none until this time, so that nothing overwrites the late one. */
+  /**
+   * After it gives up on a TxnOffsetCommit, the producer sends no offset until this time. A newer offset would
+   * overwrite the late one, and so hide it from the checker.
+   */
   #offsetsFromMs = 0
 
   constructor(
@@ -98,7 +101,7 @@ export class SimulatedTransactionalProducer {
     return !this.#client.stage.isCalm && this.#client.draw(purpose, 1_000) < perMille
   }
 
-  /** Asks for the epoch after this producer's own. If that is refused, the next call starts as a new producer. */
+  /** Asks the coordinator to bump the epoch. If that is refused, the next call starts as a new producer. */
   *#initialize(): Task<boolean> {
     const client = this.#client
     const body = { ...this.#identity, transactionTimeoutMs: this.#plan.timeoutMs }
@@ -150,8 +153,8 @@ export class SimulatedTransactionalProducer {
   }
 
   /**
-   * Sends up to three batches in pipelined requests. With none, the partition gets an empty share. It repeats
-   * a batch even after it was fenced, as a zombie with more batches in its queue would.
+   * Sends up to three batches in pipelined requests. If it sends none, the partition gets an empty share. The producer
+   * retries a batch even after it was fenced, as a zombie with more batches in its queue would.
    */
   *#produce(attempt: KafkaAttempt, partition: number): Task<KafkaStatus> {
     const client = this.#client
@@ -193,7 +196,7 @@ export class SimulatedTransactionalProducer {
         baseSequence: sequence,
       },
     )
-    // Set the transactional flag, and renew the CRC. protocol/src/record-batch.ts has the layout.
+    // Set the transactional flag, and recompute the CRC. protocol/src/record-batch.ts has the layout.
     viewOf(batch).setInt16(21, 0x10)
     viewOf(batch).setUint32(17, crc32c(batch.subarray(21)))
     const topicData = [{ name: topic, partitionData: [{ index, records: chunksOf(batch) }] }]
@@ -209,7 +212,7 @@ export class SimulatedTransactionalProducer {
       'NOT_ENOUGH_REPLICAS',
       'INVALID_PRODUCER_EPOCH',
     ]
-    // Once a batch has been refused for its epoch, the next ones have a gap before them.
+    // After a batch is refused for its epoch, the sequence numbers of the following batches are out of order.
     if (!this.#hasEpoch) handled.push('OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID')
     const status = client.leaderStatus('Produce', result?.errorCode, ...handled)
     if (status === 'INVALID_PRODUCER_EPOCH') this.#hasEpoch = false
