@@ -229,6 +229,7 @@ test('a record that is too large without compression stops compaction until it i
   expect(rig.client.call('diagnose', undefined, { name: 'table' }).diagnoses[0]).toMatchObject({
     verdict: 'compaction-stopped',
     cause: expect.stringContaining('partition 0 has stopped at offset 2'),
+    advice: expect.stringContaining('send a newer record with its key'),
   })
   expect(offsetsOf(rig.read())).toEqual([1, 2, 3])
   rig.write([['huge', 'small']])
@@ -237,7 +238,7 @@ test('a record that is too large without compression stops compaction until it i
   expect(rig.state().retentionHeldBy).toBeUndefined()
 })
 
-test('a batch that cannot be decoded stops compaction, and is reported once', () => {
+test('a batch that cannot be decoded is reported once, and stops compaction until retention deletes it', () => {
   const rig = new TableRig(1, { segmentMs: 1000 })
   rig.write([
     ['a', '1'],
@@ -258,4 +259,13 @@ test('a batch that cannot be decoded stops compaction, and is reported once', ()
     retentionHeldBy: 'compaction-stopped: at offset 2, because its batch cannot be decoded',
   })
   expect(rig.events('compaction.stopped')).toHaveLength(1)
+  const [{ advice }] = rig.client.call('diagnose', undefined, { name: 'table' }).diagnoses
+  expect(advice).toContain('is gone; set the cleanup policy compact,delete')
+  rig.client.call('alter', 'table', { cleanupPolicy: 'compact,delete', retentionMs: 30_000 })
+  rig.cluster.pass(30_000)
+  expect(rig.state()).toMatchObject({ startOffset: 3, endOffset: 3 })
+  expect(rig.state().retentionHeldBy).toBeUndefined()
+  expect(rig.client.call('diagnose', undefined, { name: 'table' }).diagnoses[0].verdict).not.toBe(
+    'compaction-stopped',
+  )
 })

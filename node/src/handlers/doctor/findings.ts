@@ -9,6 +9,7 @@
 
 import type { Diagnosis, Finding, Scale } from '@quorate/protocol'
 import { kafkaTopicName } from '@quorate/protocol/private'
+import type { Obstacle } from '../../partition/leader/leader-service.ts'
 import { counted, roughDurationText } from '../../text/units.ts'
 import { disagreementOf } from '../consumers/disagreement.ts'
 import {
@@ -261,10 +262,12 @@ function restoredHalfMessages({ restoredHalves = 0 }: Facts): Finding | undefine
 function compactionStopped({ topic, obstacle }: Facts): Finding | undefined {
   if (obstacle === undefined) return undefined
   const { partition, offset, reason } = obstacle
+  // Compaction cannot see the keys of a batch that it cannot decode, so no newer record replaces them.
+  const isReplaceable = reason !== ('its batch cannot be decoded' satisfies Obstacle['reason'])
+  const replace = isReplaceable ? 'send a newer record with its key, or ' : ''
   return finding('compaction-stopped', {
     cause: `compaction of partition ${partition} has stopped at offset ${offset}, because ${reason}`,
-    advice:
-      'the partition grows until that record is gone; send a newer record with its key, or let retention delete it with the cleanup policy compact,delete',
+    advice: `the partition grows until that record is gone; ${replace}set the cleanup policy compact,delete, so that retention deletes it together with all older records`,
     look: command('topic describe', topic.name),
   })
 }

@@ -124,7 +124,7 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
   'compaction-stopped': row(
     'D23',
     'Compaction has reached a batch that cannot be decoded, or a record that is too large without compression.',
-    'Replace the record, or let retention delete it.',
+    'Replace a record that is too large. Otherwise, let retention delete it and all older records.',
   ),
   'scheduled-only': row(
     'D15',

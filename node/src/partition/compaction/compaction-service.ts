@@ -94,13 +94,17 @@ export class CompactionService implements LeaderService, Compactor {
     this.#dependencies = dependencies
   }
 
+  /** The record at which the last pass has stopped, unless retention or DeleteRecords has deleted it since. */
   get obstacle(): Obstacle | undefined {
-    return this.#obstacle
+    const obstacle = this.#obstacle
+    return obstacle && obstacle.offset >= this.#leadership.machine.readableFrom
+      ? obstacle
+      : undefined
   }
 
   /** Returns the reason why compaction cannot go on, if there is one. */
   heldBy(): string | undefined {
-    const [obstacle, config] = [this.#obstacle, this.#leadership.config()]
+    const [obstacle, config] = [this.obstacle, this.#leadership.config()]
     if (!compacts(config)) return undefined
     if (obstacle)
       return `compaction-stopped: at offset ${obstacle.offset}, because ${obstacle.reason}`
