@@ -28,18 +28,14 @@ import { Carrier, CopyQueue, DiskAllowance, readHeld, roundBatches } from './cop
 import { DueRecords } from './due-records.ts'
 import { withDelayTagged } from './held-delay-rules.ts'
 import { InDoubtResolver } from './in-doubt-resolver.ts'
-import {
-  type HoldRefusal,
-  judgeKafkaHold,
-  judgeKafkaRelease,
-  type OpenKafkaTransaction,
-} from './kafka-rules.ts'
+import { judgeKafkaHold, judgeKafkaRelease, type OpenKafkaTransaction } from './kafka-rules.ts'
 import type { HeldOperation, LedHolds, NodeHolds, Transacted } from './node-holds.ts'
 import { ReleaseOrder } from './release-order.ts'
 import { judgeFindTimer } from './timer-rules.ts'
 import { allRefused, batchBytesOf, TransactQueue } from './transact-queue.ts'
 import {
   expireIfLate,
+  type HoldRefusal,
   judgeAsk,
   judgeCancel,
   judgeCheck,

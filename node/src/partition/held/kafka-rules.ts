@@ -7,20 +7,22 @@ import { limits } from '../../limits/limits.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
 import { changeBatch } from '../parts/change-codec.ts'
-import { commits } from '../parts/commits.ts'
-import { weightOf } from '../parts/held-change.ts'
 import { holds } from '../parts/holds.ts'
 import type { CompoundDraft } from './compound-draft.ts'
-import { heldBytesMax, heldBytesOf } from './held-bytes.ts'
-import { judgeRelease } from './transaction-rules.ts'
+import {
+  fullOf,
+  type HoldRefusal,
+  judgeRelease,
+  unlessBytesFit,
+  unlessTopicOpen,
+  unlessTransactionFits,
+} from './transaction-rules.ts'
 
 /** The transaction that the coordinator has found open for a Produce request. */
 export interface OpenKafkaTransaction {
   readonly id: string
   readonly home: PartitionName
 }
-
-export type HoldRefusal = Exclude<TransactResult, string>
 
 /**
  * Holds a batch whose sequence number is the next one, and returns its provisional offset. That is the offset which
@@ -44,15 +46,12 @@ export function judgeKafkaHold(
     )
   if (table.remembered >= limits.recentTransactionsMax)
     return later(`the partition remembers ${table.remembered} recent transactions`)
-  if (draft.part(commits).isClosed)
-    return { error: 'QUORATE_UNKNOWN_TOPIC', detail: 'the topic is being deleted' }
-  if (hold === undefined && table.size >= limits.openTransactionsMax)
-    return full(`it has ${table.size} open transactions`)
-  if (table.kafkaBatches >= limits.kafkaHeldBatchesMax)
-    return full(`it holds ${table.kafkaBatches} batches of Kafka transactions`)
-  const heldBytes = heldBytesOf(draft) + weightOf(batch)
-  if (heldBytes > heldBytesMax(config))
-    return full(`it would hold ${heldBytes} bytes, but the limit is ${heldBytesMax(config)}`)
+  const refusal =
+    unlessTopicOpen(draft) ??
+    unlessTransactionFits(id, draft) ??
+    unlessBatchFits(table.kafkaBatches) ??
+    unlessBytesFit(batch, draft, config)
+  if (refusal !== undefined) return refusal
   const offset = draft.nextOffset + (hold?.kafka?.records ?? 0)
   draft.add({ kind: 'kafka-hold', id, home, offset, batch: changeBatch(batch) })
   return offset
@@ -88,15 +87,17 @@ export function judgeKafkaRelease(
   const table = draft.part(holds)
   if (table.stateOf(id) !== 'unknown') return judgeRelease(id, true, draft)
   if (table.remembered >= limits.recentTransactionsMax)
-    return full(`it remembers ${table.remembered} recent transactions`)
+    return fullOf(`it remembers ${table.remembered} recent transactions`)
   draft.add({ kind: 'kafka-empty', id, home })
   return 'committed'
 }
 
-function later(detail: string): HoldRefusal {
-  return { error: 'QUORATE_OVERLOADED', detail }
+function unlessBatchFits(heldBatches: number): HoldRefusal | undefined {
+  if (heldBatches < limits.kafkaHeldBatchesMax) return undefined
+  return fullOf(`it holds ${heldBatches} batches of Kafka transactions`)
 }
 
-function full(detail: string): HoldRefusal {
-  return { error: 'QUORATE_HELD_FULL', detail }
+/** Returns a retriable error. */
+function later(detail: string): HoldRefusal {
+  return { error: 'QUORATE_OVERLOADED', detail }
 }

@@ -3,6 +3,7 @@
 // sends the answer once the entry is committed. This file does no IO. README.md has the states.
 
 import {
+  type Chunks,
   deadlineOf,
   type HeldPart,
   holdsLetters,
@@ -23,6 +24,8 @@ import { heldBytesMax, heldBytesOf } from './held-bytes.ts'
 import { activateDelays, holdDelay, unlessDelayFits } from './held-delay-rules.ts'
 import type { HeldOperation } from './node-holds.ts'
 import { reportReplacement, type ScheduleAuthor } from './schedule-changes.ts'
+
+export type HoldRefusal = Exclude<TransactResult, string>
 
 /** Decides a commit request at the coordinator. For `mayDecide`, see `OtherPartitions.mayDecide`. */
 export function judgeCommit(
@@ -78,20 +81,16 @@ export function judgeHold(
   }
   if (places?.[part] !== undefined) return 'open'
   if (table.passed.has(id)) return 'aborted'
-  if (draft.part(commits).isClosed)
-    return { error: 'QUORATE_UNKNOWN_TOPIC', detail: 'the topic is being deleted' }
-  const refusal = unlessRemembered(id, table)
-  if (refusal !== undefined) return refusal
-  if (places === undefined && table.size >= limits.openTransactionsMax)
-    return fullOf(`it has ${table.size} open transactions`)
-  const ofDelay = held.delay && unlessDelayFits(held.delay, draft, config, table.passed.nowMs)
-  if (ofDelay !== undefined) return ofDelay
-  const heldBytes = heldBytesOf(draft) + weightOf(batch)
   // Dead letters may exceed the limit on held bytes if no other transaction is open. They have no sender that
   // could handle the error, and a refusal would block all later dead letters of their partition.
   const isOnlyMove = table.size === 0 && holdsLetters(readBatchHeader(batch))
-  if (heldBytes > heldBytesMax(config) && !isOnlyMove)
-    return fullOf(`it would hold ${heldBytes} bytes, but the limit is ${heldBytesMax(config)}`)
+  const refusal =
+    unlessTopicOpen(draft) ??
+    unlessRemembered(id, table) ??
+    unlessTransactionFits(id, draft) ??
+    (held.delay && unlessDelayFits(held.delay, draft, config, table.passed.nowMs)) ??
+    (isOnlyMove ? undefined : unlessBytesFit(batch, draft, config))
+  if (refusal !== undefined) return refusal
   draft.add({ kind: 'hold', id, number: part, parts, owner, batch: changeBatch(batch) })
   holdDelay(held, draft)
   // A schedule that is set after this hold supersedes the timer, so the commit can end no other schedule.
@@ -165,8 +164,32 @@ export function expireIfLate(operation: HeldOperation, draft: CompoundDraft): vo
   if (isLate && !passed.has(id)) draft.add({ kind: 'expire', id })
 }
 
+/** Returns an error if the topic is being deleted, and so accepts no further held batch. */
+export function unlessTopicOpen(draft: CompoundDraft): HoldRefusal | undefined {
+  if (!draft.part(commits).isClosed) return undefined
+  return { error: 'QUORATE_UNKNOWN_TOPIC', detail: 'the topic is being deleted' }
+}
+
+/** Returns an error if the transaction is new to this partition, and the partition has too many open ones. */
+export function unlessTransactionFits(id: string, draft: CompoundDraft): HoldRefusal | undefined {
+  const table = draft.part(holds)
+  if (table.get(id) !== undefined || table.size < limits.openTransactionsMax) return undefined
+  return fullOf(`it has ${table.size} open transactions`)
+}
+
+/** Returns an error if holding the batch would exceed the partition's limit on held bytes. */
+export function unlessBytesFit(
+  batch: Chunks,
+  draft: CompoundDraft,
+  config: TopicConfig,
+): HoldRefusal | undefined {
+  const heldBytes = heldBytesOf(draft) + weightOf(batch)
+  if (heldBytes <= heldBytesMax(config)) return undefined
+  return fullOf(`it would hold ${heldBytes} bytes, but the limit is ${heldBytesMax(config)}`)
+}
+
 /** Returns QUORATE_HELD_FULL. It does not decide the transaction, so a retry of the same request may be accepted. */
-function fullOf(detail: string): TransactResult {
+export function fullOf(detail: string): HoldRefusal {
   return { error: 'QUORATE_HELD_FULL', detail }
 }
 
