@@ -12,6 +12,7 @@ import type {
 } from '../../partition/kafka/coordinator-service.ts'
 import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
 import type { TransactionDirectory } from '../../partition/kafka/transaction-directory.ts'
+import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 
 const electionPollMs = 20
@@ -20,15 +21,27 @@ export function hasKafkaTopic(context: Needs<'metadata'>): boolean {
   return kafkaTopicOf(context.metadata().state) !== undefined
 }
 
+/** Returns the only partition of `$kafka`, or undefined if this node does not know that topic. */
+export function coordinatorShard({ metadata }: Needs<'metadata'>): ShardId | undefined {
+  const topic = kafkaTopicOf(metadata().state)
+  return topic && { topicId: topic.id, partition: 0 }
+}
+
+/** Returns the node that is the coordinator, or undefined if none is known or it is down. */
+export function reachableCoordinator(context: Needs<'cluster' | 'metadata'>): string | undefined {
+  const shard = coordinatorShard(context)
+  const node = shard && context.cluster.leaders.get(shard)?.node
+  return node !== undefined && context.cluster.isUp(node) ? node : undefined
+}
+
 /** Waits until a reachable node is the coordinator, and returns that node. Throws QUORATE_NO_LEADER at the deadline. */
 export function* coordinatorNode(
   context: Needs<'cluster' | 'metadata'>,
   deadline: Deadline,
 ): Task<string> {
   do {
-    const topic = kafkaTopicOf(context.metadata().state)
-    const node = topic && context.cluster.leaders.get({ topicId: topic.id, partition: 0 })?.node
-    if (node !== undefined && context.cluster.isUp(node)) return node
+    const node = reachableCoordinator(context)
+    if (node !== undefined) return node
   } while (yield* deadline.backOff(electionPollMs))
   throw noCoordinator()
 }

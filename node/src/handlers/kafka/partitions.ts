@@ -102,7 +102,7 @@ export function readBatches(
 
 /** Finds a position after a quorum has confirmed that this node still leads the partition. */
 export function confirmedPosition(
-  { replica }: LocalPartition,
+  { replica }: Pick<LocalPartition, 'replica'>,
   at: OffsetPosition,
 ): Task<OffsetsAnswer> {
   return waitFor((respond) => {

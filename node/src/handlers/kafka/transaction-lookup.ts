@@ -6,15 +6,14 @@ import { type BatchHeader, type PartitionName, QuorateError } from '@quorate/pro
 import { s, type ValueOf, validKafkaGroupName } from '@quorate/protocol/private'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { PeerMethod } from '../../api/peers.ts'
-import { type Task, waitFor } from '../../api/task.ts'
-import { kafkaTopicOf } from '../../metadata/kafka-groups.ts'
+import type { Task } from '../../api/task.ts'
 import type { OpenKafkaTransaction } from '../../partition/held/kafka-rules.ts'
 import { identityError } from '../../partition/kafka/transaction-directory.ts'
-import type { OffsetsAnswer } from '../../partition/leader/positions.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 import { callPeer, servedBy } from '../common/peer-calls.ts'
-import { localCoordinator } from './coordinator.ts'
+import { coordinatorShard, localCoordinator, reachableCoordinator } from './coordinator.ts'
+import { confirmedPosition } from './partitions.ts'
 
 const lookupSchema = s.inline({ transactionalId: s.text, shards: s.list(s.text) })
 const foundSchema = s.inline({
@@ -42,23 +41,15 @@ export const transactionLookupMethod: PeerMethod<Lookup, Found, CoordinatorConte
   serve: servedBy(lookUpHere),
 }
 
-function homeOf({ metadata }: Needs<'metadata'>): PartitionName | undefined {
-  const topic = kafkaTopicOf(metadata().state)
-  return topic && { topicId: topic.id, partition: 0 }
-}
-
 /** Reads the transactional id's state with a Raft read, which costs a round trip to a quorum, but no fsync. */
 function* lookUpHere(
   context: CoordinatorContext,
   { transactionalId, shards }: Lookup,
 ): Task<Found> {
-  const home = homeOf(context)
+  const home = coordinatorShard(context)
   const replica = home && context.replicas.get(home)
-  const confirmed = yield* waitFor<OffsetsAnswer>((respond) => {
-    if (!replica?.send({ type: 'offsets', at: 'latest', respond }))
-      respond({ error: 'QUORATE_NOT_LEADER' })
-  })
-  if ('error' in confirmed) throw new QuorateError('QUORATE_NOT_LEADER')
+  if (replica === undefined || 'error' in (yield* confirmedPosition({ replica }, 'latest')))
+    throw new QuorateError('QUORATE_NOT_LEADER')
   const row = localCoordinator(context).appliedRow(transactionalId)
   if (row === undefined) return { added: [] }
   const { producerId, producerEpoch } = row.state
@@ -75,9 +66,8 @@ export function* lookUpTransaction(
 ): Task<TransactionOf> {
   if (!validKafkaGroupName(transactionalId)) return () => kafkaErrors.INVALID_PRODUCER_ID_MAPPING
   const unanswered = (): number => kafkaErrors.NOT_ENOUGH_REPLICAS
-  const home = homeOf(context)
-  const node = home && context.cluster.leaders.get(home)?.node
-  if (home === undefined || node === undefined || !context.cluster.isUp(node)) return unanswered
+  const [home, node] = [coordinatorShard(context), reachableCoordinator(context)]
+  if (home === undefined || node === undefined) return unanswered
   const lookup = { transactionalId, shards: shards.map(shardKey) }
   const outcome = yield* callPeer(context, node, transactionLookupMethod, lookup)
   if ('error' in outcome) return unanswered
