@@ -50,7 +50,10 @@ const role = oneOf(...roles)
 
 const grantFields = {
   right: oneOf(...grantRights),
-  /** The name, pattern or prefix of the topics, groups, transactional ids or subjects that the right is granted on, or `cluster` for `backup`. */
+  /**
+   * The name, pattern or prefix of the topics, groups, transactional ids or subjects that the right is granted on, or
+   * `cluster` for `backup`.
+   */
   on: refined(text, { minLength: 1, maxLength: 256 }),
 }
 /** Allows one right on a set of topics, groups or subjects. */

@@ -166,7 +166,7 @@ export function validateKafkaBatch(batch: Chunks, isTransactional = false): Batc
   return header
 }
 
-/** Clears the transactional flag of a validated batch, and renews its CRC. Only the header is copied. */
+/** Clears the transactional flag of a validated batch, and recomputes its CRC. Only the header is copied. */
 export function withoutTransactionalFlag(batch: Chunks): Chunks {
   const cleared = stampBatch(batch, 0, -1)
   const view = viewOf(cleared.pieces[0]!)

@@ -60,7 +60,7 @@ export const nextHeaders = {
   header: 'q-header-',
   /** The number of headers that were left out because they did not fit. An omitted key counts as one header. */
   omitted: 'q-omitted',
-  /** Is `true` if the record has no value, and is absent if it has one, even an empty one. */
+  /** `true` if the record has no value. The header is absent if the record has a value, even an empty one. */
   tombstone: 'q-tombstone',
 } as const
 

@@ -80,7 +80,9 @@ export const nodeAddresses = list(object<NodeAddress>(nodeAddressFields))
 const routeRequestFields = {
   /** Set if the client is about to produce. A node that creates topics automatically then creates a missing topic. */
   create: optional(refined(flag, { ignoreInvalid: true })),
-  /** A partition that the client needs. A node that does not know it first catches up with the metadata log. */
+  /**
+   * A partition that the client needs. If the node does not know it, the node catches up with the metadata log first.
+   */
   partition: optional(refined(count, { ignoreInvalid: true, checkSpelling: false })),
 }
 export interface RouteRequest extends Shape<typeof routeRequestFields> {}
@@ -137,7 +139,7 @@ export const createRequest = request<CreateRequest>(createFields, 'CreateRequest
 const growthFields = {
   /** The new number of partitions, which cannot be lower than the current one. Keys move to other partitions. */
   partitions: optional(refined(count, { checkSpelling: false })),
-  /** Adds the partitions although the topic remembers idempotency keys, or clients of an earlier release use it. */
+  /** Adds the partitions even if the topic remembers idempotency keys or is used by clients of an earlier release. */
   force: optional(refined(flag, { checkSpelling: false })),
 }
 /** A request to change a topic. A field that is left out keeps its value. */

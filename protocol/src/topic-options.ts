@@ -69,7 +69,7 @@ interface NumberOption extends OptionRow {
 interface ChoiceOption extends OptionRow {
   readonly kind: 'choice'
   readonly choices: readonly string[]
-  /** The choices that keep data which every other choice deletes. `topic alter` asks before it leaves one of them. */
+  /** Switching from one of these choices to any other can delete data, so `topic alter` asks for confirmation. */
   readonly keepingChoices?: readonly string[]
   readonly default: string
 }

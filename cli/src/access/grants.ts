@@ -21,7 +21,7 @@ import { printable } from '../common/text.ts'
 
 /** The rights that are granted on a named topic, group or subject. */
 type NamedRight = Exclude<GrantRight, 'backup'>
-/** The names under which the flags with a dash appear among the parsed options. */
+/** Maps each hyphenated flag to its property in the parsed options. */
 const attributes = { 'manage-group': 'manageGroup', 'transactional-id': 'transactionalId' } as const
 type Dashed = keyof typeof attributes
 type Attribute = Exclude<NamedRight, Dashed> | (typeof attributes)[Dashed]

@@ -50,7 +50,7 @@ export function define(produce: CliCommand): void {
       'split each line into key and value at this text, such as : or \\t',
     )
     .option('--key-field <field>', 'parse each line as JSON and use this field as the key')
-    .option('--tombstone', 'read one key from each line, and send a record without a value for it')
+    .option('--tombstone', 'read one key from each line, and send a tombstone to delete that key')
     .option(
       '-H, --header <name=value>',
       'add this header to every record; can be repeated',

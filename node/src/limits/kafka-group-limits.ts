@@ -90,7 +90,8 @@ export const kafkaGroupLimitTable = {
     value: 480 * kib,
     unit: 'bytes',
     error: 'none',
-    about: 'Size of the offsets in one Kafka transaction. More gets `INVALID_COMMIT_OFFSET_SIZE`.',
+    about:
+      'Size of the offsets in one Kafka transaction. Further offsets get `INVALID_COMMIT_OFFSET_SIZE`.',
     replicated: true,
   },
   kafkaHeldBatchesMax: {

@@ -92,7 +92,7 @@ export async function wholeRecord(
 
 function lineOf(record: ReadRecord): string {
   const { topic, partition, offset, key, keyBase64, headers, headersBase64, valueBase64 } = record
-  // `produce` takes a line for a tombstone only if its value is null.
+  // Write a tombstone with an explicit null, because `produce` refuses a line without a value.
   const value = valueBase64 === undefined ? (record.value ?? null) : undefined
   const timestamp = new Date(record.timestampMs).toJSON()
   return `${JSON.stringify({ topic, partition, offset, timestamp, key, keyBase64, headers, headersBase64, value, valueBase64 })}\n`

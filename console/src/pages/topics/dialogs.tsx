@@ -223,7 +223,7 @@ export function AddPartitions({ topic }: { topic: TopicSummary }): VNode {
       />
       <SelectField
         label="If idempotency keys or older clients are affected"
-        hint={`Idempotency keys are remembered for ${window}, and a send from that time can be stored again if it is repeated. Clients of an earlier release can no longer use the topic.`}
+        hint={`Idempotency keys are remembered for ${window}, so a send from that period can be stored twice if it is repeated. Clients of an earlier release can no longer use the topic.`}
         choices={[
           ['refuse', 'Do not add partitions'],
           ['force', 'Add them anyway'],
