@@ -1,20 +1,27 @@
 // A transactional Kafka producer that sends single requests to a simulated cluster, and never retries.
 
-import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
+import { type Chunks, chunksOf, encodeBatch } from '@quorate/protocol'
 import type { KafkaProducer, KafkaProducerId } from '@quorate/protocol/private'
 import { expect } from 'vitest'
-import { batchOf } from '../node/client.ts'
 import type { TestCluster } from '../node/cluster.ts'
 import { withAttributes } from './batches.ts'
 import { KafkaTestClient } from './support.ts'
 import { errorIn } from './topics-rig.ts'
 
+/** The value of a record without a key, or a key and a value. The value of a tombstone is null. */
+export type SentValue = string | readonly [key: string, value: string | null]
+
 export function transactionalBatch(
-  { producerId, producerEpoch: epoch }: KafkaProducerId,
-  sequence: number,
-  values: string[],
+  { producerId, producerEpoch }: KafkaProducerId,
+  baseSequence: number,
+  values: SentValue[],
 ): Chunks {
-  const batch = joinChunks(batchOf({ values, producerId, epoch, sequence }))
+  const bytesOf = (text: string | null) => (text === null ? null : Buffer.from(text))
+  const records = values.map((each) => {
+    const [key, value] = typeof each === 'string' ? [null, each] : each
+    return { key: bytesOf(key), value: bytesOf(value), timestampMs: 1 }
+  })
+  const batch = encodeBatch(records, { producerId, producerEpoch, baseSequence })
   return chunksOf(withAttributes(new Uint8Array(batch), 0x10))
 }
 
@@ -123,7 +130,7 @@ export class TestProducer {
   askProduce(
     over: KafkaTestClient,
     index: number,
-    values: string[],
+    values: SentValue[],
     sequence = this.sequences.get(index) ?? 0,
   ) {
     this.sequences.set(index, sequence + values.length)
@@ -133,7 +140,7 @@ export class TestProducer {
   }
 
   /** Returns the offset of a batch that was accepted. */
-  produce(partition: number, values: string[], sequence?: number): number | string {
+  produce(partition: number, values: SentValue[], sequence?: number): number | string {
     const leader = this.#brokers.leader(partition)
     const response = leader.wait(this.askProduce(leader, partition, values, sequence))
     const error = errorIn(response)
@@ -141,7 +148,7 @@ export class TestProducer {
   }
 
   /** Adds a partition and sends a batch to it, both of which must succeed. */
-  send(partition: number, ...values: string[]): void {
+  send(partition: number, ...values: SentValue[]): void {
     expect(this.add(partition)).toBe('NONE')
     expect(this.produce(partition, values)).toBeTypeOf('number')
   }
