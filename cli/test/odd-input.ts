@@ -225,6 +225,8 @@ const intake: Readonly<Record<string, readonly Row[]>> = {
   '--cleanup-policy': [
     ['keep', 'delete, compact or "compact,delete", not keep'],
     ['compact,delete', accepted],
+    ['delete,compact', accepted],
+    ['keep,delete', 'not keep,delete'],
   ],
   '--delete-retention': [
     ['soon', 'a duration'],

@@ -138,7 +138,11 @@ export function createSettings(options: Omit<CreateOptions, keyof ClientOptions>
 
 function flagValue(option: TopicOption, text: string | undefined): number | string | undefined {
   if (text === undefined) return undefined
-  if (option.kind === 'choice') return oneOf(option.flag, text, option.choices)
+  if (option.kind === 'choice') {
+    // As in Kafka, the words of a list such as `compact,delete` may be in any order.
+    const sorted = text.split(',').sort().join(',')
+    return oneOf(option.flag, option.choices.includes(sorted) ? sorted : text, option.choices)
+  }
   if (option.allowsUnlimited && text === 'unlimited') return text
   if (option.kind === 'count') return wholeNumber(option.flag, text, option.min, option.max)
   return option.kind === 'size' ? sizeBytes(option.flag, text) : durationMs(option.flag, text)
@@ -183,6 +187,8 @@ function summaryRow(format: OutputFormat, topic: TopicSummary): OutputRow {
 const optionsBeforeSize = 3
 /** The options that tune compaction appear only in JSON, because the table is wide and few topics use them. */
 const optionsWithoutColumn = ['deleteRetentionMs', 'minCompactionLagMs']
+/** The options that have no effect under the cleanup policy `compact`. */
+const retentionOptions = ['retentionMs', 'retentionBytes']
 
 function lastColumns(format: OutputFormat, topic: TopicSummary): OutputRow {
   if (format !== 'table') return {}
@@ -199,6 +205,8 @@ function lastColumns(format: OutputFormat, topic: TopicSummary): OutputRow {
 
 function optionColumns(topic: TopicSummary, options: readonly TopicOption[]): OutputRow {
   const columns = options.map((option) => {
+    if (topic.cleanupPolicy === 'compact' && retentionOptions.includes(option.name))
+      return [option.clientName, 'ignored']
     const value = topic[option.name]
     return [option.clientName, value === undefined ? undefined : topicOptionText(option, value)]
   })

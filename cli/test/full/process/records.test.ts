@@ -306,8 +306,16 @@ test('a topic needs --yes to begin compaction, and to leave the policy compact',
   )
   expect((await quorate('topic alter table --partitions 2')).stderr).toContain('deleted keys')
   await quorate('topic create journal --partitions 1')
-  const { stderr } = await quorate('topic alter journal --cleanup-policy compact,delete')
+  const { stderr } = await quorate('topic alter journal --cleanup-policy delete,compact')
   expect(stderr).toMatch(/from delete to compact,delete.*add --yes/)
+})
+
+test('the list of topics shows no retention limits that the cleanup policy ignores', async () => {
+  await quorate('topic create state --partitions 1 --cleanup-policy compact')
+  await quorate('topic create recent-state --partitions 1 --cleanup-policy delete,compact')
+  const { stdout } = await quorate('topic ls')
+  expect(stdout).toMatch(/^state( +\d+){3} +ignored +ignored .* compact$/m)
+  expect(stdout).toMatch(/^recent-state( +\d+){3} +7d +unlimited .* compact,delete$/m)
 })
 
 test('tombstones are produced by key, and survive a copy through JSON lines', async () => {
