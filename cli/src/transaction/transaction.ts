@@ -1,4 +1,5 @@
 // `quorate txn` lists undecided transactions, and lets an operator check or decide a half message.
+import type { Client } from '@quorate/client'
 import { QuorateError, type TransactionSummary } from '@quorate/protocol'
 import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
@@ -81,7 +82,10 @@ async function runDecide(
 ): Promise<void> {
   checkId(id)
   const question = `${wanted === 'commit' ? 'deliver' : 'drop'} half message ${id}, whether or not its local transaction committed?`
-  if (options.yes !== true) await confirmByName(question, id, `half message ${id} was not decided`)
+  if (options.yes !== true) {
+    await withClient(options, (client) => checkDecidable(client, id).catch(guided))
+    await confirmByName(question, id, `half message ${id} was not decided`)
+  }
   const decision = await withClient(options, ({ admin }) =>
     admin.decideTransaction(id, wanted).catch(guided),
   )
@@ -95,6 +99,18 @@ async function runDecide(
     })
   }
   printResult(options.output, { id, decision })
+}
+
+/** Refuses the id of an ordinary or a Kafka transaction, as the node would, before the user is asked to confirm. */
+async function checkDecidable({ admin }: Pick<Client, 'admin'>, id: string): Promise<void> {
+  const found = (await admin.listTransactions()).filter((each) =>
+    each.id.endsWith(id.toLowerCase()),
+  )
+  if (found.length === 0 || found.some(({ kind }) => kind === 'half-message')) return
+  throw new QuorateError(
+    'QUORATE_INVALID_ARGUMENT',
+    `${id} is a transaction, not a half message; it ends by itself at its deadline`,
+  )
 }
 
 /**

@@ -80,9 +80,15 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
   )
 
   describe('in transactions and in a compacted topic', () => {
-    const survivors = ['a2', 'c1', 'b3']
+    /** `null` is the tombstone of the key `d`. */
+    const survivors = ['a2', 'c1', null, 'b3']
 
-    async function transact(topic: string, outcomes: readonly ('commit' | 'abort')[]) {
+    /** `whileOpen` runs before each transaction ends. */
+    async function transact(
+      topic: string,
+      outcomes: readonly ('commit' | 'abort')[],
+      whileOpen = async () => {},
+    ) {
       const producer = new Producer({
         clientId: topic,
         bootstrapBrokers: brokersOf(cluster).split(','),
@@ -95,6 +101,7 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
         for (const [index, outcome] of outcomes.entries()) {
           const transaction = await producer.beginTransaction()
           await transaction.send({ messages: [{ topic, value: `${outcome}-${index}` }] })
+          await whileOpen()
           await transaction[outcome]()
         }
       } finally {
@@ -104,8 +111,8 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
 
     /** Leaves gaps at the start of the log and between the survivors. Further records make a pass due. */
     async function overwrite(topic: string) {
-      const lines = ['a1', 'b1', 'a2', 'b2', 'c1', 'b3'].map((value) => `${value[0]}:${value}`)
-      await produce(topic, lines.join('\n'), '-K:')
+      const lines = ['a:a1', 'b:b1', 'd:d1', 'a:a2', 'b:b2', 'c:c1', 'd:', 'b:b3']
+      await produce(topic, lines.join('\n'), '-K:', '-Z')
       const isCompacted = async () => {
         await produce(topic, `${randomUUID()}:filler`, '-K:')
         const values = await readTopic(brokersOf(cluster), topic)
@@ -116,7 +123,7 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
 
     beforeAll(async () => {
       const inspector = new KafkaInspector(brokersOf(cluster))
-      await inspector.createTopics(['transacted'], 1, 3)
+      await inspector.createTopics(['transacted', 'open'], 1, 3)
       await inspector.createTopics(['compacted'], 1, 3, [
         { name: 'cleanup.policy', value: 'compact' },
         { name: 'segment.ms', value: '250' },
@@ -133,7 +140,33 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
       expect(await released.call('read', 'transacted')).toEqual(['commit-0', 'commit-2'])
       const values = await released.call('read', 'compacted')
       expect(values.slice(0, survivors.length)).toEqual(survivors)
-      expect(values).toEqual(await readTopic(brokersOf(cluster), 'compacted'))
+      expect(values.map((value) => value ?? '')).toEqual(
+        await readTopic(brokersOf(cluster), 'compacted'),
+      )
+      if (release.level < levelOf.groups) return
+      // A new group cannot start among compacted records. One that starts before them gets every tombstone.
+      await expect(released.call('drain', 'compacted')).rejects.toThrow(
+        'QUORATE_OFFSET_OUT_OF_RANGE',
+      )
+      await using client = await cluster.connect()
+      const name = `tombstones-${release.commit}`
+      await client.admin.createTopic(name, { partitions: 1, cleanupPolicy: 'compact' })
+      await produce(name, 'a:a1\na:\nb:b1', '-K:', '-Z')
+      expect(await released.call('drain', name)).toEqual(['a1#1', 'b1#1', 'null#1'])
+    })
+
+    test('cannot be rolled back by hand, which the command line says before it asks to confirm', async () => {
+      await using client = await cluster.connect()
+      await transact('open', ['commit'], async () => {
+        const { id } = (await client.admin.listTransactions()).find(
+          ({ topic }) => topic === 'open',
+        )!
+        const command = ['txn', 'rollback', id.slice(-8), '--server', cluster.servers[0]!]
+        const { stderr, exitCode } = await quorate(command)
+        expect(stderr).toContain('is a transaction, not a half message')
+        expect(exitCode).toBe((await quorate([...command, '--yes'])).exitCode)
+      })
+      expect(await readTopic(brokersOf(cluster), 'open')).toEqual(['commit-0'])
     })
   })
 
