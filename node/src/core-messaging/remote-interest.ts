@@ -18,7 +18,9 @@ export interface RemoteWish {
 }
 
 interface PeerWishes {
-  readonly wishes: Map<string, RemoteWish>
+  wishes: Map<string, RemoteWish>
+  /** The same wishes, by pattern. Each peer has its own trie, so that all its wishes can be forgotten in one step. */
+  trie: SubjectTrie<RemoteWish>
   /**
    * The sequence number of the last message applied. It is undefined until the peer starts to send its full set of
    * subscriptions.
@@ -32,7 +34,6 @@ interface PeerWishes {
 }
 
 export class RemoteInterest {
-  readonly #trie = new SubjectTrie<RemoteWish>()
   readonly #peers = new Map<string, PeerWishes>()
   readonly #wishesPerPeerMax: number
   /** The number of peer subscriptions that were ignored because their peer had more than `wishesPerPeerMax`. */
@@ -43,7 +44,9 @@ export class RemoteInterest {
   }
 
   get size(): number {
-    return this.#trie.size
+    let size = 0
+    for (const { wishes } of this.#peers.values()) size += wishes.size
+    return size
   }
 
   /**
@@ -55,15 +58,13 @@ export class RemoteInterest {
     const known = this.#peers.get(node)
     this.#peers.set(node, {
       wishes: known?.wishes ?? new Map(),
+      trie: known?.trie ?? new SubjectTrie(),
       sequence: undefined,
       asked: true,
     })
   }
 
   peerDown(node: string): void {
-    const peer = this.#peers.get(node)
-    if (peer === undefined) return
-    this.#clear(peer)
     this.#peers.delete(node)
   }
 
@@ -75,7 +76,8 @@ export class RemoteInterest {
     const peer = this.#peers.get(node)
     if (peer === undefined) return undefined
     if (message.kind === 'reset') {
-      this.#clear(peer)
+      peer.wishes = new Map()
+      peer.trie = new SubjectTrie()
       peer.asked = false
     } else {
       const expected = message.kind === 'part' ? message.sequence : message.sequence - 1
@@ -97,7 +99,7 @@ export class RemoteInterest {
   }
 
   match(subject: string, visit: (wish: RemoteWish) => void): void {
-    this.#trie.match(subject, visit)
+    for (const { trie } of this.#peers.values()) if (trie.size > 0) trie.match(subject, visit)
   }
 
   #change(node: string, peer: PeerWishes, { members, pattern, queue }: InterestChange): void {
@@ -107,7 +109,7 @@ export class RemoteInterest {
       known.members = members
     } else if (known !== undefined) {
       peer.wishes.delete(key)
-      this.#trie.remove(pattern, known)
+      peer.trie.remove(pattern, known)
     } else if (members === 0) {
       return
     } else if (peer.wishes.size >= this.#wishesPerPeerMax) {
@@ -115,12 +117,7 @@ export class RemoteInterest {
     } else {
       const wish = { node, pattern, queue, members }
       peer.wishes.set(key, wish)
-      this.#trie.add(pattern, wish)
+      peer.trie.add(pattern, wish)
     }
-  }
-
-  #clear(peer: PeerWishes): void {
-    for (const wish of peer.wishes.values()) this.#trie.remove(wish.pattern, wish)
-    peer.wishes.clear()
   }
 }

@@ -3,7 +3,7 @@
 // arrives out of order after a reconnect.
 import type { Clock } from '@quorate/actors'
 import { type Chunks, QuorateError } from '@quorate/protocol'
-import { ConnectedCaller } from '../api/caller.ts'
+import { type Caller, ConnectedCaller } from '../api/caller.ts'
 import {
   type MeshReply,
   type PreparedItem,
@@ -35,6 +35,11 @@ export interface AcceptedPeer {
   readonly info: Readonly<Record<string, unknown>>
   /** Names the peer in logs and metrics, e.g. `n2/bulk`. */
   readonly peerLabel: string
+  /**
+   * The caller whose share of the event loop's time the frames use. Only the core channel has one, because it carries
+   * the subscriptions and messages of the peer's clients. The other channels carry Raft, and never wait for a turn.
+   */
+  readonly payer?: Caller | undefined
   /**
    * Handles a PUB on `$Q.mesh.…`. Frames must be passed in order. An invalid frame throws
    * QUORATE_INVALID_REQUEST without delivering any item, and the NATS listener then closes this
@@ -135,6 +140,7 @@ export class Inbox {
     return {
       info: { quorate_mesh: makeAnswer(self, hello, nonce, exporter) },
       peerLabel,
+      payer: channel === 'core' ? incoming.caller : undefined,
       frame: (payload) => {
         if (this.#current.get(peerLabel) === incoming) this.#frame(incoming, payload)
       },

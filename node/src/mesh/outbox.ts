@@ -16,6 +16,11 @@ import { raftBodyBytes, writeRaft } from './raft-codec.ts'
 
 /** The queue size in bytes above which a simulation is allowed to pretend that the queue is full. */
 const busyBytes = 1024
+/**
+ * The size from which a frame takes no further subscription changes. The peer can pause only between frames, and a full
+ * frame could make it apply tens of thousands of changes at once.
+ */
+const interestFrameBytes = 32 * 1024
 
 /** Says whether an item was queued or, if not, why. */
 export type QueueOutcome = 'queued' | 'down' | 'full' | 'too-large'
@@ -98,6 +103,8 @@ export class Outbox {
     const bodyBytes = preparedBodyBytes(item)
     const placement = this.#refusal(bodyBytes)
     if (placement !== undefined) return placement
+    if (item.kind === ItemKind.interest && this.#writer.byteLength >= interestFrameBytes)
+      this.flush()
     this.#makeRoom(bodyBytes)
     writePrepared(this.#writer, item)
     return 'queued'

@@ -1,8 +1,9 @@
 import { type Chunks, chunksOf } from '@quorate/protocol'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { partBodyBytes } from '../../src/core-messaging/core-codec.ts'
 import { encodeInterest } from '../../src/core-messaging/interest-codec.ts'
 import type { Published } from '../../src/core-messaging/router.ts'
+import { SubjectTrie } from '../../src/core-messaging/subject-trie.ts'
 import { Cluster, messageOf, subscriptionOf } from './cluster.ts'
 
 describe('core messaging across nodes', () => {
@@ -18,6 +19,21 @@ describe('core messaging across nodes', () => {
     cluster.router('n2').unsubscribe(remote)
     cluster.settle()
     expect(cluster.router('n1').publish(messageOf('greet.joe'))).toBe(false)
+  })
+
+  test("replaces and forgets a peer's subscriptions without removing them one by one", () => {
+    const cluster = new Cluster(3)
+    for (const node of ['n2', 'n3']) cluster.router(node).subscribe(subscriptionOf(`at.${node}`))
+    cluster.settle()
+    const remove = vi.spyOn(SubjectTrie.prototype, 'remove')
+    onTestFinished(() => remove.mockRestore())
+    const router = cluster.router('n1')
+    cluster.join('n1', 'n2')
+    cluster.settle()
+    expect(router.remoteWishes).toBe(2)
+    cluster.part('n1', 'n2')
+    expect(['at.n2', 'at.n3'].map((each) => router.publish(messageOf(each)))).toEqual([false, true])
+    expect([router.remoteWishes, remove.mock.calls.length]).toEqual([1, 0])
   })
 
   // Guarantee 35.

@@ -1,19 +1,32 @@
-// The NATS door holds back the input of a client whose requests have used up the time for clients.
+// The NATS door holds back the input of a client whose requests have used up the time for clients. It does the
+// same with the frames in which a peer passes on the work of its own clients.
+import { joinChunks } from '@quorate/protocol'
 import { expect, test } from 'vitest'
 import { Audit } from '../../src/access/audit.ts'
 import { Guard } from '../../src/access/guard.ts'
 import { Logins } from '../../src/access/logins.ts'
 import { CurrentAccess, openTable } from '../../src/access/table.ts'
+import { ConnectedCaller } from '../../src/api/caller.ts'
 import { MemoryDoor } from './memory-door.ts'
 
-/** Opens a door at which every request takes 4 ms. `served` lists the topics of the requests. */
+/** Opens a door at which every request and frame takes 4 ms. `served` lists their topics and payloads. */
 function openSlowDoor() {
   let workedMs = 0
   const served: (string | undefined)[] = []
+  const serve = (name: string | undefined): void => {
+    workedMs += 4
+    served.push(name)
+  }
   const door = new MemoryDoor({
-    api: ({ topic }) => {
-      workedMs += 4
-      served.push(topic)
+    api: ({ topic }) => serve(topic),
+    acceptor: {
+      accept: ({ quorate_mesh: channel }) => ({
+        info: {},
+        peerLabel: `n2/${channel}`,
+        payer: channel === 'core' ? new ConnectedCaller('mesh', 1, 'n2') : undefined,
+        frame: (payload) => serve(Buffer.from(joinChunks(payload)).toString()),
+        closed: () => served.push('closed'),
+      }),
     },
     access: (simulated, log) => {
       const guard = new Guard(new CurrentAccess(openTable, false), new Audit(log, simulated))
@@ -25,12 +38,20 @@ function openSlowDoor() {
       return { guard, logins: new Logins({ guard, host, nonce: () => 'key' }) }
     },
   })
-  return { door, served }
+  const peer = (channel: string) => {
+    const link = door.link()
+    link.say(`CONNECT {"quorate_mesh":"${channel}"}\r\n`)
+    link.heard()
+    return link
+  }
+  return { door, served, peer }
 }
 
 const topics = Array.from({ length: 20 }, (_unused, at) => `t${at}`)
 const requests = (names: readonly string[]): string =>
   names.map((name) => `PUB $Q.1.produce.${name} _INBOX.a 0\r\n\r\n`).join('')
+const frames = (names: readonly string[]): string =>
+  names.map((name) => `PUB $Q.mesh.n1 ${name.length}\r\n${name}\r\n`).join('')
 
 test("a client's backlog is served in order, and another client does not wait for it", () => {
   const { door, served } = openSlowDoor()
@@ -51,5 +72,34 @@ test('input that waits for its turn is served even if the client has closed the 
   client.hangUp()
   door.pass(1)
   expect(served).toEqual(topics)
+  expect(door.door.connections).toBe(0)
+})
+
+test("a peer's core frames are served in order and a few in each turn, and its Raft frames never wait", () => {
+  const { door, served, peer } = openSlowDoor()
+  const [core, control] = [peer('core'), peer('control')]
+  core.say(frames(topics.slice(0, 10)))
+  core.say(`${frames(topics.slice(10))}PING\r\n`)
+  control.say(frames(['heartbeat']))
+  expect(served).toEqual([...topics.slice(0, 3), 'heartbeat'])
+  expect([core.paused, control.paused, core.heard()]).toEqual([true, false, ''])
+  while (served.length <= topics.length) {
+    const before = served.length
+    expect(core.paused).toBe(true)
+    door.simulation.step()
+    expect(served.length - before).toBeLessThanOrEqual(3)
+  }
+  door.pass(1)
+  expect(served).toEqual(topics.toSpliced(3, 0, 'heartbeat'))
+  expect([core.paused, core.heard()]).toEqual([false, 'PONG\r\n'])
+})
+
+test('the mesh learns that a peer has closed its connection only after the frames that were waiting', () => {
+  const { door, served, peer } = openSlowDoor()
+  const core = peer('core')
+  core.say(frames(topics))
+  core.hangUp()
+  door.pass(1)
+  expect(served).toEqual([...topics, 'closed'])
   expect(door.door.connections).toBe(0)
 })

@@ -112,3 +112,24 @@ describe.each([
     }
   })
 })
+
+test('a burst of subscription changes arrives in small, paced frames, ahead of a later request', () => {
+  const { world, nodes } = start('burst', [])
+  const [sender, receiver] = [nodes[0]!, nodes[1]!]
+  const inboxes = Array.from({ length: 200 }, (_, at) => subscriptionOf(`${at}.`.padEnd(2000, 'x')))
+  receiver.own.subscribe({
+    ...subscriptionOf('ask'),
+    deliver: ({ reply }) => receiver.own.publish(messageOf(reply!, 'answer')),
+  })
+  world.run(100)
+  receiver.frames.length = 0
+  for (const inbox of inboxes) sender.own.subscribe(inbox)
+  sender.own.publish(messageOf('ask', '', inboxes.at(-1)!.pattern))
+  sender.mesh.send('n2', 'leaders', [messageOf('', 'table').payload])
+  world.run(100)
+  expect(inboxes.at(-1)!.received.map(textOf)).toEqual(['answer'])
+  expect(Math.max(...receiver.frames.map(({ byteLength }) => byteLength))).toBeLessThan(36_000)
+  expect(new Set(receiver.frames.map(({ label, isPaced }) => `${label} ${isPaced}`))).toEqual(
+    new Set(['n1/core true', 'n1/bulk false']),
+  )
+})

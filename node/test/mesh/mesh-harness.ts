@@ -14,6 +14,13 @@ import type { Certificate, LinkHandlers, Network, NetworkLink } from '../../src/
 import { joined, type Message, secretsOf } from './entries.ts'
 import { releasedNetwork } from './released-network.ts'
 
+interface ReceivedFrame {
+  readonly label: string
+  readonly byteLength: number
+  /** True if a real door would make the frame wait for its turn. */
+  readonly isPaced: boolean
+}
+
 export const maxPayload = 1024 * 1024
 
 export interface Received {
@@ -43,7 +50,7 @@ export class TestNode {
   certificate: Certificate | undefined
   readonly log: MeshLogRecord[] = []
   /** Bytes of each frame that came in, as sent. */
-  readonly frames: { readonly label: string; readonly byteLength: number }[] = []
+  readonly frames: ReceivedFrame[] = []
   /** Changes bytes of incoming frames. */
   damage: ((payload: Chunks) => Chunks) | undefined
   serve: (request: PeerRequest) => void = (request) => request.respond({ payload: request.payload })
@@ -130,7 +137,7 @@ export class TestNode {
 export interface DoorNode {
   readonly id: string
   readonly mesh: Mesh
-  readonly frames: { readonly label: string; readonly byteLength: number }[]
+  readonly frames: ReceivedFrame[]
   readonly damage: ((payload: Chunks) => Chunks) | undefined
   readonly certificate?: Certificate | undefined
 }
@@ -166,8 +173,12 @@ export class TestDoor {
             fail('QUORATE_PERMISSION: mesh subjects need a proof')
             return
           }
-          const { peerLabel } = this.#accepted
-          node.frames.push({ label: peerLabel, byteLength: payload.byteLength })
+          const { peerLabel, payer } = this.#accepted
+          node.frames.push({
+            label: peerLabel,
+            byteLength: payload.byteLength,
+            isPaced: payer !== undefined,
+          })
           try {
             this.#accepted.frame(node.damage === undefined ? payload : node.damage(payload))
           } catch (error) {

@@ -66,6 +66,8 @@ export class NatsConnection implements LinkHandlers {
   #pongSent = false
   /** True once the link has closed. Input that has arrived before is still served in its turn. */
   #isLinkClosed = false
+  /** True while a peer's input is held back until its next turn. A client's conversation has its own flag. */
+  #peerAwaitsTurn = false
 
   constructor(
     context: DoorContext,
@@ -121,7 +123,7 @@ export class NatsConnection implements LinkHandlers {
 
   #finishClosing(): void {
     this.#attempt(() => this.#goOn(true))
-    if (this.conversation?.awaitsTurn) return
+    if (this.conversation?.awaitsTurn || this.#peerAwaitsTurn) return
     this.#leave({ kind: 'closed' })
     this.#entrance.release()
     this.#gone(this)
@@ -241,11 +243,16 @@ export class NatsConnection implements LinkHandlers {
     }
   }
 
-  /** Holds back a client's further input until its user's next turn, if the time for clients is used up. */
+  /** Holds back further input until the sender's next turn, if the time for clients is used up. */
   #pauseIfSpent(): void {
-    const { conversation } = this
+    const state = this.#state
+    if (state.kind === 'client') this.#pauseClientIfSpent(state.conversation)
+    else if (state.kind === 'peer') this.#pausePeerIfSpent(state.peer)
+  }
+
+  #pauseClientIfSpent(conversation: ClientConversation): void {
     const { shares } = this.#context.logins
-    if (conversation === undefined || conversation.awaitsTurn || !shares.isSpent) return
+    if (conversation.awaitsTurn || !shares.isSpent) return
     this.#parser.pause()
     conversation.awaitsTurn = true
     conversation.checkFlow()
@@ -256,6 +263,21 @@ export class NatsConnection implements LinkHandlers {
         conversation.checkFlow()
       })
       if (this.#isLinkClosed) this.#finishClosing()
+    })
+  }
+
+  /** Pauses the whole connection, so that its frames stay in order and the backlog stays in the peer's bounded queue. */
+  #pausePeerIfSpent({ payer }: AcceptedPeer): void {
+    const { shares } = this.#context.logins
+    if (payer === undefined || this.#peerAwaitsTurn || !shares.isSpent) return
+    this.#peerAwaitsTurn = true
+    this.#parser.pause()
+    this.#link.pause()
+    shares.run(payer, () => {
+      this.#peerAwaitsTurn = false
+      this.#attempt(() => this.#parser.resume())
+      if (this.#isLinkClosed) this.#finishClosing()
+      else if (!this.#peerAwaitsTurn) this.#link.resume()
     })
   }
 
@@ -451,11 +473,11 @@ export class NatsConnection implements LinkHandlers {
 
   /**
    * Calls `run`, and closes this connection if it throws. An exception is a bug, after which the connection's state
-   * is unreliable. Unless the connection is that of a peer, the time counts as time spent on clients.
+   * is unreliable. The time counts as time spent on clients, unless the connection is a peer's and has no `payer`.
    */
   #attempt(run: () => void): void {
     try {
-      if (this.#state.kind === 'peer') run()
+      if (this.#state.kind === 'peer' && this.#state.peer.payer === undefined) run()
       else this.#context.logins.shares.measure(run)
     } catch (error) {
       this.#context.log.error('door.connection-failed', { from: this.#link.peer, error })
