@@ -72,7 +72,7 @@ export function define(topic: CliCommand): void {
     )
     .option(
       '--force',
-      'add partitions although the topic remembers idempotency keys, or clients of an earlier release use it',
+      'add partitions even if the topic remembers idempotency keys or is used by clients of an earlier release',
     )
     .option(
       '--yes',
@@ -347,7 +347,7 @@ function growthWarning(topic: TopicSummary, isForced: boolean): string {
       'This topic is compacted, and a moved key keeps its last value in its old partition. Readers that load the state ' +
         'can then get old values and deleted keys, so consider copying the records to a new topic instead.',
     isForced &&
-      `Idempotency keys are remembered for ${window}. A send from that time that is repeated can be stored again.`,
+      `Idempotency keys are remembered for ${window}. If a send from that period is repeated, it can be stored twice.`,
     isForced && 'Clients of an earlier release can no longer use the topic.',
   ]
   return `${lines.filter(Boolean).join('\n')}\n`
