@@ -5,6 +5,8 @@ import { expect, test } from 'vitest'
 import { MixedRig } from '../../kafka/mixed-rig.ts'
 import { Brokers, type SentValue, TestProducer } from '../../kafka/transactions-rig.ts'
 
+type Keyed = Exclude<SentValue, string>
+
 interface Row {
   readonly offset: number
   readonly key: string | null
@@ -42,6 +44,13 @@ function tableOf(rows: readonly Row[]): Map<string, string | null> {
   return new Map(rows.flatMap(({ key, value }) => (key === null ? [] : [[key, value] as const])))
 }
 
+/** Expects that `rows` are committed records in their order, and that they include the last one of each key. */
+function expectSurvivors(rows: readonly Row[], committed: readonly Row[]): void {
+  const offsets = new Set(rows.map(({ offset }) => offset))
+  expect(rows).toEqual(committed.filter(({ offset }) => offsets.has(offset)))
+  expect(tableOf(rows)).toEqual(tableOf(committed))
+}
+
 test('a group and a read_committed consumer get only committed values, across passes and a failover', () => {
   const rig = new MixedRig(3, { cleanupPolicy: 'compact', segmentBytes: 16_384 })
   const { cluster } = rig
@@ -52,13 +61,10 @@ test('a group and a read_committed consumer get only committed values, across pa
   ) as [TestProducer, TestProducer, TestProducer]
   /** Every committed record, by offset. */
   const committed = readCommitted(brokers, 0)
-  const noteCommit = (records: readonly Exclude<SentValue, string>[]): void => {
+  const noteCommit = (records: readonly Keyed[]): void => {
     for (const [key, value] of records) committed.push({ offset: committed.length, key, value })
   }
-  const transact = (
-    outcome: 'commit' | 'abort',
-    ...records: Exclude<SentValue, string>[]
-  ): void => {
+  const transact = (outcome: 'commit' | 'abort', ...records: Keyed[]): void => {
     writer.send(0, ...records)
     expect(writer.end(outcome)).toBe('NONE')
     if (outcome === 'commit') noteCommit(records)
@@ -80,11 +86,7 @@ test('a group and a read_committed consumer get only committed values, across pa
   }
   const expectCommittedOnly = (): void => {
     consume()
-    for (const rows of [consumed, readCommitted(brokers, 0)]) {
-      const offsets = new Set(rows.map(({ offset }) => offset))
-      expect(rows).toEqual(committed.filter(({ offset }) => offsets.has(offset)))
-      expect(tableOf(rows)).toEqual(tableOf(committed))
-    }
+    for (const rows of [consumed, readCommitted(brokers, 0)]) expectSurvivors(rows, committed)
   }
 
   transact('commit', ['kept', 'old'], ['undeleted', 'old'], ['deleted', 'old'], ['late', 'old'])
@@ -112,10 +114,6 @@ test('a group and a read_committed consumer get only committed values, across pa
   compactAway(committed.findIndex(({ key }) => key === 'late'))
   expectCommittedOnly()
   const named = readCommitted(brokers, 0).filter(({ key }) => key !== null && key.length > 1)
-  expect(named.map(({ key, value }) => `${key} ${value}`)).toEqual([
-    'kept old',
-    'undeleted old',
-    'deleted null',
-    'late new',
-  ])
+  const lines = named.map(({ key, value }) => `${key} ${value}`)
+  expect(lines).toEqual(['kept old', 'undeleted old', 'deleted null', 'late new'])
 })
