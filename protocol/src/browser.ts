@@ -5,7 +5,13 @@ export { nearExpiry } from './certificate-life.ts'
 export { type HttpRouteId, httpApiPrefix, httpRoutes } from './http-routes.ts'
 export { kafkaTopicName } from './kafka-names.ts'
 export { type CommandFlags, commandWords, shellWord } from './shell.ts'
-export { type TopicOption, topicOptionList, topicOptionText, unlimited } from './topic-options.ts'
+export {
+  isIgnoredOption,
+  type TopicOption,
+  topicOptionList,
+  topicOptionText,
+  unlimited,
+} from './topic-options.ts'
 export {
   counted,
   durationText,

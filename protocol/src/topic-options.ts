@@ -282,6 +282,11 @@ function fieldsOf<Values>(
   ) as Fields<Values>
 }
 
+/** Returns true if the option has no effect under the cleanup policy. The policy `compact` applies no retention limit. */
+export function isIgnoredOption({ name }: TopicOption, cleanupPolicy: string | undefined): boolean {
+  return cleanupPolicy === 'compact' && (name === 'retentionMs' || name === 'retentionBytes')
+}
+
 /** Formats the value of a topic option in the syntax that its command-line flag accepts. */
 export function topicOptionText(
   { kind }: Pick<TopicOption, 'kind'>,

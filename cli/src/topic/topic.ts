@@ -12,6 +12,7 @@ import type {
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { counted, roughSizeText, topicOptionText } from '@quorate/node/text/units'
 import {
+  isIgnoredOption,
   OffsetGaps,
   type TopicOption,
   topicOptionList,
@@ -187,8 +188,6 @@ function summaryRow(format: OutputFormat, topic: TopicSummary): OutputRow {
 const optionsBeforeSize = 3
 /** The options that tune compaction appear only in JSON, because the table is wide and few topics use them. */
 const optionsWithoutColumn = ['deleteRetentionMs', 'minCompactionLagMs']
-/** The options that have no effect under the cleanup policy `compact`. */
-const retentionOptions = ['retentionMs', 'retentionBytes']
 
 function lastColumns(format: OutputFormat, topic: TopicSummary): OutputRow {
   if (format !== 'table') return {}
@@ -205,8 +204,7 @@ function lastColumns(format: OutputFormat, topic: TopicSummary): OutputRow {
 
 function optionColumns(topic: TopicSummary, options: readonly TopicOption[]): OutputRow {
   const columns = options.map((option) => {
-    if (topic.cleanupPolicy === 'compact' && retentionOptions.includes(option.name))
-      return [option.clientName, 'ignored']
+    if (isIgnoredOption(option, topic.cleanupPolicy)) return [option.clientName, 'ignored']
     const value = topic[option.name]
     return [option.clientName, value === undefined ? undefined : topicOptionText(option, value)]
   })

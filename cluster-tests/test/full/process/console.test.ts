@@ -297,6 +297,7 @@ describe('the console', needs('chromium'), () => {
     await shows('This cannot be undone.', dialog())
     expect(await confirm('Save')).toMatch(/ --cleanup-policy compact --min-compaction-lag 1h$/)
     await shows(/^compact$/, page.locator('main'))
+    expect(await page.locator('main').getByText('ignored', { exact: true }).count()).toBe(2)
     expect((await shop.client.admin.describeTopic('copies')).cleanupPolicy).toBe('compact')
     await button('Delete').click()
     expect(await button('Delete', dialog()).isDisabled()).toBe(true)

@@ -1,6 +1,6 @@
 // Shows one topic, with tabs for its records, its partitions and its delayed records.
 import type { TopicSummary } from '@quorate/protocol'
-import { topicOptionList, topicOptionText } from '@quorate/protocol/browser'
+import { isIgnoredOption, topicOptionList, topicOptionText } from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
 import { call } from '../../api/client.ts'
 import { useGroups, useUsage } from '../../api/listings.ts'
@@ -82,7 +82,9 @@ function TopicOverview({ summary }: { summary: TopicSummary }): VNode {
   const usage = current(useUsage())?.get(topic)
   const options = topicOptionList.map((option) => [
     optionLabel(option),
-    topicOptionText(option, summary[option.name] ?? option.default),
+    isIgnoredOption(option, summary.cleanupPolicy)
+      ? 'ignored'
+      : topicOptionText(option, summary[option.name] ?? option.default),
   ])
   return (
     <>
