@@ -1,4 +1,4 @@
-// Tests passes that run concurrently with a read or with retention. Guarantee 83.
+// Tests passes that run concurrently with a read, with retention or with backpressure from storage. Guarantee 83.
 import { decodeBatch, splitBatches } from '@quorate/protocol'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { topicConfig } from '../../src/metadata/topic-config.ts'
@@ -7,6 +7,7 @@ import { planPass } from '../../src/partition/compaction/pass-plan.ts'
 import type { PartitionMachine } from '../../src/partition/machine/machine.ts'
 import type { Part, PartKind } from '../../src/partition/parts/part.ts'
 import { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
+import { Storage } from '../../src/storage/storage.ts'
 import { fetchReply } from '../node/client.ts'
 import { TableRig } from './table-rig.ts'
 
@@ -39,6 +40,24 @@ test.each([
   expect(reply.error).toBeUndefined()
   expect(decodeBatch(splitBatches(reply.batches)[0]!.bytes)[0]!.offset).toBe(0)
 })
+
+test.each([
+  ['QUORATE_OVERLOADED', 'continues at once', 100],
+  ['QUORATE_DISK_FULL', 'starts again', 15_000],
+] as const)(
+  'while storage reports %s, a pass copies nothing, and then it %s',
+  (refusal, _, withinMs) => {
+    const rig = new TableRig(1, { segmentMs: 1000 })
+    for (const value of ['old', 'new']) rig.write([['key', value]])
+    const refusing = vi.spyOn(Storage.prototype, 'writable').mockReturnValue(refusal)
+    onTestFinished(() => refusing.mockRestore())
+    rig.cluster.pass(17_000)
+    expect(rig.read()).toEqual(rig.written)
+    refusing.mockRestore()
+    rig.cluster.pass(withinMs)
+    expect(rig.read()).toEqual(rig.latest())
+  },
+)
 
 test('no pass covers only deleted records, whose segments retention may be removing', () => {
   const rollAt = (offset: number) => ({ index: offset, offset, logBytes: 1000 * offset })

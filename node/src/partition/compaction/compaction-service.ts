@@ -67,6 +67,8 @@ interface Run {
 const uncommittedBytesMax = 2 * 1024 * 1024
 /** The pause after a run that has failed, or has stopped at a record that cannot be compacted (an obstacle). */
 const retryMs = 5000
+/** The interval at which a pass checks whether overloaded storage accepts records again. */
+const backpressureMs = 20
 /**
  * After an obstacle, the service pauses for this multiple of the run's duration, and then checks whether it is gone.
  */
@@ -162,11 +164,7 @@ export class CompactionService implements LeaderService, Compactor {
     }
     let byteLength = 0
     if ('kind' in pending) {
-      // Stop the pass if the disk is full. The reserved space is only for work that frees space immediately.
-      if (pending.batch.count > 0 && this.#leadership.storage.writable() !== undefined) {
-        this.#pause()
-        return
-      }
+      if (pending.batch.count > 0 && !this.#mayCopy()) return
       byteLength = pending.batch.bytes.byteLength
       const draft = new CompoundDraft(entries, admission)
       draft.reserve(byteLength)
@@ -207,6 +205,17 @@ export class CompactionService implements LeaderService, Compactor {
     this.#leadership.runLater(() => {
       if (this.#run === run) callback()
     })
+  }
+
+  /** Returns true if storage accepts survivors now. Otherwise, it makes the pass wait or ends it. */
+  #mayCopy(): boolean {
+    const { storage, clock } = this.#leadership
+    const refusal = storage.writable()
+    // A full disk ends the pass, because the reserved space is only for work that frees space immediately.
+    if (refusal === 'QUORATE_DISK_FULL') this.#pause()
+    // Backpressure only delays it. A pass that had to start over might never finish on a busy node.
+    else if (refusal !== undefined) this.#leadership.wakeAt(clock.monotonicMs() + backpressureMs)
+    return refusal === undefined
   }
 
   #pause(): void {
