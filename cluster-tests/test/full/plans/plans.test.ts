@@ -34,11 +34,6 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   // These seeds draw each scene, and then build on plans of `sim-kafka`.
   'sim-streams': { plansMin: 10, plansMax: 30 },
 }
-/**
- * The kinds with the smallest samples run first. One worker is idle while the other finishes the last plan of a kind,
- * and the tests with real processes use that core as long as they still run.
- */
-const kindsInOrder = planKinds.toSorted((a, b) => samples[a].plansMin - samples[b].plansMin)
 const countedMin = 500
 const zeroAcksMax = 0.01
 /** The plans wait while the tests with real processes need the CPU, so one kind can take most of the tier. */
@@ -182,7 +177,7 @@ describe('a cluster keeps its promises', () => {
     for (const worker of workers) worker.stop()
   })
 
-  test.each(kindsInOrder)(
+  test.each(planKinds)(
     'under random plans of the kind %s',
     { timeout: timeoutMs },
     async (kind) => {
@@ -205,7 +200,7 @@ describe('a cluster keeps its promises', () => {
     ]
     const hours = (sum((each) => each.of('simulatedSeconds')) / 3_600).toFixed(2)
     process.stdout.write(`${runs} plans, ${counted} of them count, ${hours} simulated hours\n`)
-    expect([...all.keys()]).toEqual(kindsInOrder)
+    expect([...all.keys()]).toEqual(planKinds)
     expect(counted).toBeGreaterThanOrEqual(countedMin)
     expect(zeroAcks).toBeLessThan(runs * zeroAcksMax)
   })
