@@ -49,7 +49,7 @@ export class TestNode {
   strangers = 0
   certificate: Certificate | undefined
   readonly log: MeshLogRecord[] = []
-  /** Bytes of each frame that came in, as sent. */
+  /** The frames that this node has received, oldest first. */
   readonly frames: ReceivedFrame[] = []
   /** Changes bytes of incoming frames. */
   damage: ((payload: Chunks) => Chunks) | undefined

@@ -300,7 +300,8 @@ export class RouteTable {
     if (entry.route!.leaders.some(({ address }) => address === undefined))
       this.#connections.reachFurther()
     if (entry.expected !== asked && (entry.expected ?? 0) >= length) {
-      // Ask again, because this request was sent before the partition was expected.
+      // A caller has asked for an unknown partition since this request was sent. The reply may be older than that
+      // partition, so read the route again.
       this.refresh(entry.topic, 'read')
       return
     }

@@ -57,7 +57,7 @@ export interface CompactionDependencies {
 interface Run {
   /** The options and the first readable offset that the run relies on. It is abandoned if either changes. */
   basis?: { readonly config: TopicConfig; readonly readableFrom: number }
-  /** The change or log-start entry that the run is waiting to append. */
+  /** What the run appends to the log next: a copy of surviving records, the end of a segment, or a higher floor. */
   pending?: KeepChange | Pick<LogStart, 'roll' | 'floor'> | undefined
   /** The task continues with `resume` once `isOver` returns true. */
   waiting?: { isOver(): boolean; resume(): void } | undefined

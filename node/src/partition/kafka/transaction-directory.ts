@@ -90,7 +90,7 @@ export class TransactionDirectory {
     for (const { name, open } of host.stored.all()) if (open) this.#index(name, open)
   }
 
-  /** A cluster time at or before the earliest deadline of an open transaction. `tick` must be called then. */
+  /** The cluster time at which `tick` must be called next. No open transaction times out before it. */
   get dueMs(): number {
     return this.#dueMs
   }
