@@ -29,7 +29,10 @@ export interface Doors {
 }
 
 /** Sends a round of requests, and resolves with a summary of each distinct answer. */
-export type Round = (doors: Doors) => Promise<string[]>
+type Round = () => Promise<string[]>
+
+/** Builds the large inputs of a kind of request, which can block this process for seconds, and returns its round. */
+type Load = (doors: Doors) => Round
 
 const mebibyte = 1024 * 1024
 const times = <Item>(count: number, make: (at: number) => Item): Item[] =>
@@ -38,15 +41,6 @@ const randomName = (): string => randomBytes(16).toString('hex')
 const nested = (bytes: number): string => '['.repeat(bytes / 2) + ']'.repeat(bytes / 2)
 const wide = (count: number): string => `{${times(count, (at) => `"k${at.toString(36)}":""`)}}`
 const shapes = (count: number): string => `[${times(count, (at) => `{"k${at.toString(36)}":0}`)}]`
-
-/** Builds a large input only when it is first needed. */
-function lazy<Value>(make: () => Value): () => Value {
-  let value: Value | undefined
-  return () => {
-    value ??= make()
-    return value
-  }
-}
 
 const agent = new Agent({ keepAlive: false })
 
@@ -73,10 +67,11 @@ function overHttp(
   body?: () => string,
   door: 'http' | 'otherHttp' = 'http',
   user: 'token' | 'rightlessToken' = 'token',
-): Round {
-  const bytes = body && lazy(() => Buffer.from(body()))
-  return (doors) =>
-    Promise.all(times(count, () => askHttp(doors[door], doors[user], line, bytes?.())))
+): Load {
+  return (doors) => {
+    const bytes = body && Buffer.from(body())
+    return () => Promise.all(times(count, () => askHttp(doors[door], doors[user], line, bytes)))
+  }
 }
 
 function publish(subject: string, payload: string | Uint8Array = '', headers = ''): Buffer {
@@ -122,15 +117,15 @@ function overNats(
   repeats: number,
   one: (doors: Doors) => Buffer,
   user: 'token' | 'rightlessToken' | 'fabric' = 'token',
-): Round {
-  let input: Buffer | undefined
-  return async (doors) => {
-    const bytes = input ?? Buffer.concat(Array(repeats).fill(one(doors)))
-    input = bytes
+): Load {
+  return (doors) => {
+    const bytes = Buffer.concat(Array(repeats).fill(one(doors)))
     // On the fabric, all connections would get each other's replies.
-    if (user === 'fabric') return converse(doors.fabric, undefined, bytes, repeats)
-    const all = times(connections, () => converse(doors.nats, doors[user], bytes, repeats))
-    return (await Promise.all(all)).flat()
+    if (user === 'fabric') return () => converse(doors.fabric, undefined, bytes, repeats)
+    return async () => {
+      const all = times(connections, () => converse(doors.nats, doors[user], bytes, repeats))
+      return (await Promise.all(all)).flat()
+    }
   }
 }
 
@@ -166,24 +161,31 @@ async function newestOffset(doors: Doors): Promise<number | undefined> {
   return (await replyTo<{ records: { offset: number }[] }>(doors, path)).records[0]?.offset
 }
 
+/** Builds a batch once, and gives each round a function that writes it. */
+function withBatch(
+  batch: () => Uint8Array,
+  round: (doors: Doors, store: Round) => Promise<string[]>,
+): Load {
+  return (doors) => {
+    const store = overNats(1, 1, () => write(doors, 1, batch()))(doors)
+    return () => round(doors, store)
+  }
+}
+
 /** Writes a batch, and then makes the leader decode the latest records for several requests at once. */
-function decoded(batch: () => Uint8Array): Round {
-  const store = overNats(1, 1, (doors) => write(doors, 1, batch()))
-  let groups = 0
-  const group = Math.random().toString(36).slice(2)
-  return async (doors) => {
-    groups += 1
-    const joined = `groups/heavy-${group}-${groups}/topics/heavy`
+function decoded(batch: () => Uint8Array): Load {
+  return withBatch(batch, async (doors, store) => {
+    const joined = `groups/heavy-${randomName()}/topics/heavy`
     const ask = askerAt(doors)
     const before = await newestOffset(doors)
-    const answers = [await ask(`PUT ${joined}`, { from: 'latest' }), ...(await store(doors))]
+    const answers = [await ask(`PUT ${joined}`, { from: 'latest' }), ...(await store())]
     if ((await newestOffset(doors)) === before) answers.push('not stored')
     const asked = [
       ...times(4, () => ask('GET topics/heavy/records?order=newest&limit=1')),
       ask(`POST ${joined}/receive`, { waitMs: 1000 }),
     ]
     return [...answers, ...(await Promise.all(asked))]
-  }
+  })
 }
 
 /** Returns a record with `count` headers `h` whose value is empty, followed by one header for each of `names`. */
@@ -208,15 +210,12 @@ function examined(
   body: object,
   record = (): RecordInput => manyHeaders(320_000),
   calls = 1,
-): Round {
-  const store = overNats(1, 1, (doors) => write(doors, 1, compressed(Array(count).fill(record()))))
-  return async (doors) => {
+): Load {
+  const batch = (): Uint8Array => compressed(Array(count).fill(record()))
+  return withBatch(batch, async (doors, store) => {
     const group = `groups/heavy-${randomName()}/topics/heavy`
     const ask = askerAt(doors)
-    const answers = [
-      await ask(`PUT ${group}`, { from: 'latest', ...settings }),
-      ...(await store(doors)),
-    ]
+    const answers = [await ask(`PUT ${group}`, { from: 'latest', ...settings }), ...(await store())]
     const post = async (): Promise<string> => {
       const asked = route === 'receive' ? body : { call: randomName(), ...body }
       // The first forward to a topic times out while the cluster records the destination, and must be repeated.
@@ -225,20 +224,19 @@ function examined(
       return answer
     }
     return [...answers, ...(await Promise.all(times(calls, post)))]
-  }
+  })
 }
 
 /** Turns `count` records with many headers into dead letters, and then lists and searches those. */
-function deadLetters(count: number): Round {
-  const records = (): RecordInput[] => Array(count).fill(emptyHeaders(320_000))
-  const store = overNats(1, 1, (doors) => write(doors, 1, compressed(records())))
-  return async (doors) => {
+function deadLetters(count: number): Load {
+  const batch = (): Uint8Array => compressed(Array(count).fill(emptyHeaders(320_000)))
+  return withBatch(batch, async (doors, store) => {
     const group = `groups/heavy-${randomName()}`
     const ask = askerAt(doors)
     const settings = { from: 'latest', orderBy: 'none' }
     const answers = [await ask(`PUT ${group}/topics/heavy`, settings)]
     const before = await newestOffset(doors)
-    answers.push(...(await store(doors)))
+    answers.push(...(await store()))
     if ((await newestOffset(doors)) === before) return [...answers, 'not stored']
     const receive = (): Promise<{ messages: { lease: string }[] }> =>
       replyTo(doors, `${group}/topics/heavy/receive`, { waitMs: 1000 })
@@ -253,12 +251,12 @@ function deadLetters(count: number): Round {
     while (answer === '503' || answer === '504')
       answer = await ask(`POST ${group}/dead-letters/drop`, { key: 'absent' })
     return [...answers, answer, await ask(`GET ${group}/dead-letters`)]
-  }
+  })
 }
 
 /** Stores a delayed record with millions of headers, and lists it several times at once. */
-function delayedListings(): Round {
-  const store = overNats(1, 1, ({ topicId }) => {
+function delayedListings(): Load {
+  const storing = overNats(1, 1, ({ topicId }) => {
     const record = {
       batch: chunksOf(compressed([manyHeaders(15_000_000)])),
       delay: { afterMs: 600_000 },
@@ -267,15 +265,18 @@ function delayedListings(): Round {
     const request = encodeWriteRequest([{ topicId, partition: 0, batch, bundle: true }])
     return publish('$Q.1.write', joinChunks(request))
   })
-  const list = overHttp(4, 'GET topics/heavy/delayed')
-  return async (doors) => [...(await store(doors)), ...(await list(doors))]
+  return (doors) => {
+    const store = storing(doors)
+    const list = overHttp(4, 'GET topics/heavy/delayed')(doors)
+    return async () => [...(await store()), ...(await list())]
+  }
 }
 
 const zones = Intl.supportedValuesOf('timeZone')
 let schedules = 0
 /** Every schedule differs from the one that it replaces, and from all others of its request. */
-function cronRules(door: 'http' | 'otherHttp'): Round {
-  return (doors) => {
+function cronRules(door: 'http' | 'otherHttp'): Load {
+  return (doors) => () => {
     const body = (): Buffer => {
       const records = times(1000, (at) => {
         schedules += 1
@@ -290,13 +291,11 @@ function cronRules(door: 'http' | 'otherHttp'): Round {
   }
 }
 
-function subscriptions(count: number, pattern: (at: number) => string): Round {
-  const input = lazy(() =>
-    Buffer.from(times(count, (at) => `SUB ${pattern(at)} s${at}\r\n`).join('')),
-  )
-  return async ({ nats, rightlessToken }) => {
-    const asked = Buffer.concat([input(), ...times(3, () => publish('$Q.1.clock'))])
-    return converse(nats, rightlessToken, asked, 3)
+function subscriptions(count: number, pattern: (at: number) => string): Load {
+  return ({ nats, rightlessToken }) => {
+    const input = Buffer.from(times(count, (at) => `SUB ${pattern(at)} s${at}\r\n`).join(''))
+    const asked = Buffer.concat([input, ...times(3, () => publish('$Q.1.clock'))])
+    return () => converse(nats, rightlessToken, asked, 3)
   }
 }
 
@@ -307,7 +306,7 @@ const headerLines = (count: number): string =>
 
 /** Each kind of request with the answers that it must get, which show that the node has done the expensive work. */
 export const expensiveRequests: Readonly<
-  Record<string, readonly [round: Round, ...answers: string[]]>
+  Record<string, readonly [load: Load, ...answers: string[]]>
 > = {
   'HTTP, nested JSON without a right': [
     overHttp(5, batchPath, nestedBatch, 'http', 'rightlessToken'),

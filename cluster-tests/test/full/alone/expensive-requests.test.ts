@@ -90,7 +90,8 @@ describe(
     test.each(Object.entries(expensiveRequests))(
       '%s',
       { timeout: 60_000 },
-      async (_name, [round, ...expected]) => {
+      async (_name, [prepare, ...expected]) => {
+        const round = prepare(doors)
         const producer = shop.producer()
         const sends = [
           ...[0, 1, 2].map(
@@ -103,16 +104,15 @@ describe(
             )
           },
         ]
-        // The first round builds the requests, which blocks this process, so the sends are timed only after it.
         const before = elections()
-        const answers = new Set(await round(doors))
+        const answers = new Set<string>()
         let isLoading = true
         let slowestMs = 0
         const load = async (): Promise<void> => {
           const untilMs = performance.now() + loadMs
           try {
             while (performance.now() < untilMs)
-              for (const answer of await round(doors)) answers.add(answer)
+              for (const answer of await round()) answers.add(answer)
           } finally {
             isLoading = false
           }
