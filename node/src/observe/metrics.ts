@@ -33,6 +33,9 @@ type Family =
 
 const metricName = /^(?:quorate|process)_[a-z][a-z0-9_]*$/
 const labelName = /^[a-z][a-z0-9_]*$/
+/** The characters that must be escaped in a help text, and in the value of a label. */
+const helpSpecials = /[\\\n]/g
+const labelSpecials = /[\\\n"]/g
 
 export class Metrics {
   readonly #families = new Map<string, Family>()
@@ -135,36 +138,41 @@ export class Metrics {
 export const metricsContentType = 'text/plain; version=0.0.4; charset=utf-8'
 
 function renderFamily(name: string, family: Family): string {
-  let text = `# HELP ${name} ${escapeHelp(family.help)}\n# TYPE ${name} ${family.kind}\n`
+  let text = `# HELP ${name} ${escaped(family.help, helpSpecials)}\n# TYPE ${name} ${family.kind}\n`
   if (family.kind === 'histogram') {
     for (const { histogram, labels } of family.sources.flatMap((read) => read())) {
-      text += renderHistogram(name, labels ?? {}, histogram)
+      text += renderHistogram(name, labelText(labels), histogram)
     }
     return text
   }
   for (const read of family.sources) {
     const samples = read()
-    if (typeof samples === 'number') text += line(name, {}, samples)
-    else for (const { value, labels } of samples) text += line(name, labels ?? {}, value)
+    if (typeof samples === 'number') text += line(name, '', samples)
+    else for (const { value, labels } of samples) text += line(name, labelText(labels), value)
   }
   return text
 }
 
-function renderHistogram(name: string, labels: Labels, { bounds, counts, sum }: Histogram): string {
+function renderHistogram(name: string, labels: string, { bounds, counts, sum }: Histogram): string {
   let text = ''
   let below = 0
   for (const [index, count] of counts.entries()) {
     below += count
-    const le = number(bounds[index] ?? Infinity)
-    text += line(`${name}_bucket`, { ...labels, le }, below)
+    const bound = `le="${number(bounds[index] ?? Infinity)}"`
+    text += line(`${name}_bucket`, labels === '' ? bound : `${labels},${bound}`, below)
   }
   return text + line(`${name}_sum`, labels, sum) + line(`${name}_count`, labels, below)
 }
 
-function line(name: string, labels: Labels, value: number): string {
-  const pairs = Object.entries(checkedLabels(labels))
-  const inner = pairs.map(([key, text]) => `${key}="${escapeLabel(text)}"`).join(',')
-  return `${name}${inner === '' ? '' : `{${inner}}`} ${number(value)}\n`
+function line(name: string, labels: string, value: number): string {
+  return `${name}${labels === '' ? '' : `{${labels}}`} ${number(value)}\n`
+}
+
+/** Formats labels as they stand between the braces of a sample. */
+function labelText(labels: Labels = {}): string {
+  return Object.entries(checkedLabels(labels))
+    .map(([key, text]) => `${key}="${escaped(text, labelSpecials)}"`)
+    .join(',')
 }
 
 function checkedLabels(labels: Labels): Labels {
@@ -179,10 +187,7 @@ function number(value: number): string {
   return value === -Infinity ? '-Inf' : String(value)
 }
 
-function escapeHelp(text: string): string {
-  return text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n')
-}
-
-function escapeLabel(text: string): string {
-  return escapeHelp(text).replaceAll('"', '\\"')
+function escaped(text: string, specials: RegExp): string {
+  if (text.search(specials) === -1) return text
+  return text.replace(specials, (special) => (special === '\n' ? '\\n' : `\\${special}`))
 }
