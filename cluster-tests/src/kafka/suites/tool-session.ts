@@ -1,12 +1,21 @@
 // Runs Kafka's Java tools against the broker under test, and records the outcome of each check of their output.
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
+import { existsSync, renameSync } from 'node:fs'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { disownProcess, ownProcess, runCommand } from 'quorate/laboratory'
-import { javaCommand, shortRunOptions } from '../apache-kafka.ts'
+import { javaCommand, kafkaFolder, shortRunOptions } from '../apache-kafka.ts'
 import { plainAddress } from './brokers.ts'
 import type { TestOutcome } from './suite.ts'
+
+/**
+ * The JVM's archive of loaded classes, which halves the time that a tool needs to start. The first tool that runs
+ * writes it. It is kept beside Kafka's jars, so that it is deleted when they are replaced.
+ */
+const classArchive = join(kafkaFolder, 'libs/tools.jsa')
 
 /** A line of output of the verifiable producer or consumer. Its name decides which other fields it has. */
 export interface VerifiableEvent {
@@ -83,10 +92,13 @@ export class ToolSession {
 
   async #run(command: string, input: string): Promise<{ exitCode: number | null; output: string }> {
     this.log += `$ ${command}\n`
-    const { exitCode, stdout, stderr } = await runCommand('java', javaArguments(command), {
+    const newArchive = existsSync(classArchive) ? undefined : `${classArchive}.${randomUUID()}`
+    const args = javaArguments(command, newArchive)
+    const { exitCode, stdout, stderr } = await runCommand('java', args, {
       input,
       timeoutMs: 120_000,
     })
+    if (newArchive !== undefined && existsSync(newArchive)) renameSync(newArchive, classArchive)
     this.log += stdout + stderr
     // The tools align their tables with runs of blanks.
     return { exitCode, output: (stdout + stderr).replaceAll(/[ \t]+/g, ' ') }
@@ -100,11 +112,17 @@ export function eventsIn(output: string): VerifiableEvent[] {
     .map((line) => JSON.parse(line))
 }
 
-function javaArguments(command: string): string[] {
+/** If `newArchive` is given, the JVM writes its classes to that file when it exits. */
+function javaArguments(command: string, newArchive?: string): string[] {
   const [tool, ...args] = command.split(' ')
-  // Starting Log4j's full implementation would take a large part of a tool's CPU time.
   const options = [
     ...shortRunOptions,
+    newArchive === undefined
+      ? `-XX:SharedArchiveFile=${classArchive}`
+      : `-XX:ArchiveClassesAtExit=${newArchive}`,
+    // The JVM's warnings about classes that it cannot archive would be mixed into the tool's output.
+    '-Xlog:disable',
+    // Starting Log4j's full implementation would take a large part of a tool's CPU time.
     '-Dlog4j.provider=org.apache.logging.log4j.simple.internal.SimpleProvider',
   ]
   args.push('--bootstrap-server', plainAddress)
