@@ -22,7 +22,8 @@ if (isPacking || existsSync('node_modules/vite')) {
 }
 
 if (isPacking) {
-  execFileSync('tsc', ['-b', 'quorate'], { stdio: 'inherit' })
+  // Checking the types would double the time of the build, and `npm test` has already checked them.
+  execFileSync('tsc', ['-b', 'quorate', '--noCheck'], { stdio: 'inherit' })
   execFileSync('node', ['scripts/package.ts'], { stdio: 'inherit' })
 } else {
   const root = manifestOf('package.json')
