@@ -5,6 +5,7 @@ import { resolve } from 'node:path'
 import { runSeedsOn } from '@quorate/laboratory/self-test/runs/run-seeds'
 import type { WorkerProcess } from '@quorate/laboratory/self-test/runs/worker-process'
 import {
+  type Plan,
   type PlanKind,
   planOfSeed,
   type SeedResult,
@@ -15,45 +16,68 @@ import { rareLine } from './rare-probes.ts'
 
 const repository = resolve(import.meta.dirname, '../../..')
 const shrinkLimitMs = 60_000
+/** A plan whose producers send more records than this is heavy. */
+const lightSendsMax = 1_000
 
 export interface SampleSize {
   /** The number of plans that always run. */
   readonly plansMin: number
-  /** Further plans run until the sample has reached enough, but only up to this seed. */
+  /** Further plans run until the sample has reached enough, but only up to this number. */
   readonly plansMax: number
   /**
    * The further seeds to try first, because they are likely to reach something rare. Each is above
    * `plansMin`. If they fall short, the others follow in order.
    */
   readonly promisingSeeds?: readonly number[]
+  /**
+   * After this seed, the sample skips heavy plans. They take two to three times as long as the others, but have no
+   * more faults.
+   */
+  readonly heavySeedMax?: number
 }
 
-/** Runs plans from seed 1 on, until `isEnough` accepts their totals. Prints the totals. */
+/** Returns the seeds of a sample, in the order in which they run. */
+export function seedsOf(kind: PlanKind, sample: SampleSize): number[] {
+  const { plansMin, plansMax, promisingSeeds = [], heavySeedMax = Infinity } = sample
+  const seeds: number[] = []
+  for (let seed = 1; seeds.length < plansMax; seed += 1) {
+    if (seed <= heavySeedMax || !isHeavy(planOfSeed(seed, kind))) seeds.push(seed)
+  }
+  return [...new Set([...seeds.slice(0, plansMin), ...promisingSeeds, ...seeds])]
+}
+
+function isHeavy({ workload: { durationMs, everyMs, producers, burst } }: Plan): boolean {
+  return (durationMs / everyMs) * producers * burst > lightSendsMax
+}
+
+/** Runs the plans of a sample, until `isEnough` accepts their totals. Prints the totals. */
 export async function runPlans(
   workers: readonly WorkerProcess[],
   kind: PlanKind,
-  { plansMin, plansMax, promisingSeeds = [] }: SampleSize,
+  sample: SampleSize,
   isEnough: (totals: Totals) => boolean,
 ): Promise<Totals> {
+  const seeds = seedsOf(kind, sample)
   const totals = new Totals()
   const enough = new AbortController()
-  const added = new Set<number>()
   let failed: SeedResult | undefined
+  // `runSeedsOn` takes consecutive numbers, so it is given the positions in `seeds`.
+  const byPosition = workers.map((worker) => ({
+    run: (_kind: PlanKind, position: number) => worker.run(kind, seeds[position]!),
+  }))
   const onResult = (result: SeedResult): void => {
-    if (result.violations.length > 0) failed = result
+    if (result.violations.length > 0) failed = { ...result, seed: seeds[result.seed]! }
     // Plans that were already running are left out, so that the totals do not depend on the number of workers.
-    if (enough.signal.aborted || added.has(result.seed)) return
-    added.add(result.seed)
+    if (enough.signal.aborted) return
     if (result.summary !== undefined) totals.add(result.summary)
-    if (totals.runs >= plansMin && isEnough(totals)) enough.abort()
+    if (totals.runs >= sample.plansMin && isEnough(totals)) enough.abort()
   }
   const ranges = [
-    { firstSeed: 1, count: plansMin },
-    ...promisingSeeds.map((firstSeed) => ({ firstSeed, count: 1 })),
-    { firstSeed: plansMin + 1, count: plansMax - plansMin },
+    { firstSeed: 0, count: sample.plansMin },
+    { firstSeed: sample.plansMin, count: seeds.length - sample.plansMin },
   ]
   for (const range of ranges) {
-    await runSeedsOn(workers, { kind, ...range, signal: enough.signal, onResult })
+    await runSeedsOn(byPosition, { kind, ...range, signal: enough.signal, onResult })
     if (failed !== undefined) throw await failure(kind, failed)
   }
   process.stdout.write(`${kind}: ${[...totals.lines(), rareLine(totals)].join('\n')}\n`)

@@ -3,15 +3,15 @@
 import { faultTable, type PlanKind, planKinds, planOfSeed, type Totals } from 'quorate/laboratory'
 import { afterAll, describe, expect, test } from 'vitest'
 import { backgroundWorkers } from '../../support/background-workers.ts'
-import { runPlans, type SampleSize } from '../../support/plans.ts'
+import { runPlans, type SampleSize, seedsOf } from '../../support/plans.ts'
 import { missed } from '../../support/rare-probes.ts'
 
 const samples: Readonly<Record<PlanKind, SampleSize>> = {
-  sim: { plansMin: 200, plansMax: 400 },
-  'sim-storage': { plansMin: 36, plansMax: 120 },
-  'sim-beyond': { plansMin: 36, plansMax: 120 },
-  'sim-membership': { plansMin: 36, plansMax: 120 },
-  'sim-mixed': { plansMin: 36, plansMax: 120 },
+  sim: { plansMin: 200, plansMax: 400, heavySeedMax: 70 },
+  'sim-storage': { plansMin: 36, plansMax: 120, heavySeedMax: 18 },
+  'sim-beyond': { plansMin: 36, plansMax: 120, heavySeedMax: 12 },
+  'sim-membership': { plansMin: 36, plansMax: 120, heavySeedMax: 12 },
+  'sim-mixed': { plansMin: 36, plansMax: 120, heavySeedMax: 12 },
   'sim-shaped': { plansMin: 36, plansMax: 120 },
   // Each soak test simulates days of a cluster, and costs as much as several other plans.
   'sim-life': { plansMin: 6, plansMax: 6 },
@@ -164,7 +164,9 @@ function unreached(kind: PlanKind, totals: Totals): string[] {
 
 test('the smallest sample draws every fault', () => {
   const plans = planKinds.flatMap((kind) =>
-    Array.from({ length: samples[kind].plansMin }, (_, index) => planOfSeed(index + 1, kind)),
+    seedsOf(kind, samples[kind])
+      .slice(0, samples[kind].plansMin)
+      .map((seed) => planOfSeed(seed, kind)),
   )
   const drawn = new Set<string>(plans.flatMap(({ steps }) => steps.map(({ fault }) => fault)))
   expect(Object.keys(faultTable).filter((fault) => !drawn.has(fault))).toEqual([])

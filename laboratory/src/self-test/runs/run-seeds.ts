@@ -33,6 +33,8 @@ export interface SeedResult {
   readonly summary: RunSummary | undefined
 }
 
+type SeedWorker = Pick<WorkerProcess, 'run'>
+
 export async function runSeeds(runs: SeedRuns): Promise<void> {
   const workers = Array.from({ length: runs.workers }, () => new WorkerProcess())
   try {
@@ -47,7 +49,7 @@ export async function runSeeds(runs: SeedRuns): Promise<void> {
  * used again need not load and optimize the simulator again.
  */
 export function runSeedsOn(
-  workers: readonly WorkerProcess[],
+  workers: readonly SeedWorker[],
   runs: Omit<SeedRuns, 'workers'>,
 ): Promise<void> {
   return new SeedRun(workers, runs).run()
@@ -55,7 +57,7 @@ export function runSeedsOn(
 
 class SeedRun {
   readonly #runs: Omit<SeedRuns, 'workers'>
-  readonly #workers: readonly WorkerProcess[]
+  readonly #workers: readonly SeedWorker[]
   /** The next seed to start. */
   #next: number
   /** The last seed to run and report. */
@@ -64,7 +66,7 @@ class SeedRun {
   #due: number
   readonly #early = new Map<number, SeedResult>()
 
-  constructor(workers: readonly WorkerProcess[], runs: Omit<SeedRuns, 'workers'>) {
+  constructor(workers: readonly SeedWorker[], runs: Omit<SeedRuns, 'workers'>) {
     this.#runs = runs
     this.#workers = workers
     this.#next = runs.firstSeed
@@ -76,7 +78,7 @@ class SeedRun {
     await Promise.all(this.#workers.map((worker) => this.#work(worker)))
   }
 
-  async #work(worker: WorkerProcess): Promise<void> {
+  async #work(worker: SeedWorker): Promise<void> {
     for (let seed = this.#begin(); seed !== undefined; seed = this.#begin()) {
       this.#arrived(await this.#runSeed(worker, seed))
     }
@@ -90,7 +92,7 @@ class SeedRun {
     return this.#next - 1
   }
 
-  async #runSeed(worker: WorkerProcess, seed: number): Promise<SeedResult> {
+  async #runSeed(worker: SeedWorker, seed: number): Promise<SeedResult> {
     const startMs = performance.now()
     try {
       const answer = await worker.run(this.#runs.kind, seed)
