@@ -2,7 +2,7 @@
 // 800 source files takes almost twice as long as loading the bundle. The variable `COMMAND_BUNDLE` tells
 // resolve-sources.ts where the bundle is. All other tests, and the benchmarks, run the sources or the built package.
 import { rmSync } from 'node:fs'
-import { dirname, resolve } from 'node:path'
+import { dirname, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build } from 'rolldown'
 
@@ -12,21 +12,27 @@ const repository = resolve(import.meta.dirname, '../..')
 export const commandBundle = resolve(repository, 'node_modules/.cache/command/main.mjs')
 
 /**
- * A node lets V8 optimize early, which pays off after several thousand writes. Most nodes of a test end before that,
- * so the bundle replaces the flags on the left with those on the right.
+ * The settings that differ in the bundle, as pairs of the source's text and its replacement. The defaults pay off in a
+ * node that runs for a long time, whereas most nodes of a test end after a few seconds.
  */
-const compilerFlags = [
-  ['--no-maglev', '--invocation-count-for-maglev=1500'],
-  ['--invocation-count-for-turbofan=400', '--invocation-count-for-turbofan=30000'],
-] as const
+const shortRunSettings: Readonly<Record<string, readonly (readonly [string, string])[]>> = {
+  // V8 optimizes later. Optimizing early pays off only after several thousand writes.
+  'node/src/assembly/v8-flags.io.ts': [
+    ['--no-maglev', '--invocation-count-for-maglev=1500'],
+    ['--invocation-count-for-turbofan=400', '--invocation-count-for-turbofan=30000'],
+  ],
+  // WAL files are smaller, because every new node fills two of them with zeros.
+  'node/src/storage/folder/options.ts': [['walFileBytes ?? 64 *', 'walFileBytes ?? 16 *']],
+}
 
-function withLaterOptimization(code: string): string {
-  return compilerFlags.reduce((text, [flag, replacement]) => {
-    if (!text.includes(flag))
+function withShortRunSettings(code: string, filename: string): string {
+  const file = relative(repository, filename)
+  return (shortRunSettings[file] ?? []).reduce((text, [setting, replacement]) => {
+    if (!text.includes(setting))
       throw new Error(
-        `v8-flags.io.ts does not set ${flag}. Update compilerFlags in bundle-command.ts.`,
+        `${file} does not contain "${setting}". Update shortRunSettings in bundle-command.ts.`,
       )
-    return text.replace(flag, replacement)
+    return text.replace(setting, replacement)
   }, code)
 }
 
@@ -43,7 +49,7 @@ export async function setup(): Promise<void> {
   const dir = dirname(commandBundle)
   rmSync(dir, { recursive: true, force: true })
   const transform = (code: string, file: string): string =>
-    withSourceLocation(file.endsWith('/v8-flags.io.ts') ? withLaterOptimization(code) : code, file)
+    withSourceLocation(withShortRunSettings(code, file), file)
   await build({
     input: resolve(repository, 'cli/src/main.ts'),
     platform: 'node',

@@ -4,9 +4,12 @@ import { constants } from 'node:os'
 
 const owned = new Set<number>()
 
-process.on('exit', () => {
+process.on('exit', killOwnProcesses)
+
+export function killOwnProcesses(): void {
   for (const pid of owned) signalProcess(pid, 'SIGKILL')
-})
+  owned.clear()
+}
 
 export function ownProcess(pid: number): void {
   if (owned.size === 0) exitOnSignals()
