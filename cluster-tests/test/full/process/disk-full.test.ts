@@ -82,6 +82,8 @@ async function fillAndFree(
       nodes: 1,
       folder: join(disk, 'cluster'),
       arguments: ['--disk-reserve-bytes', String(reserveBytes)],
+      // The sizes of the disks are chosen for the usual WAL files, and the bundle has smaller ones.
+      environment: () => ({ COMMAND_BUNDLE: '' }),
     }),
   )
   const [node] = cluster.nodes
