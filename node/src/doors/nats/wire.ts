@@ -14,6 +14,7 @@ import {
   QuorateError,
   type Verb,
 } from '@quorate/protocol'
+import { utf8Bytes } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import { invalidRequest } from '../../api/request.ts'
 import type { CoreMessage } from '../../core-messaging/subscription.ts'
@@ -66,10 +67,8 @@ export interface WireCall {
   readonly hasShortTimeout?: boolean
 }
 
-const encoder = new TextEncoder()
-
 export function jsonReply(body: unknown, headers?: Readonly<Record<string, string>>): WireReply {
-  const payload = chunksOf(encoder.encode(JSON.stringify(body)))
+  const payload = chunksOf(utf8Bytes(JSON.stringify(body)))
   return headers === undefined ? { payload } : { headers, payload }
 }
 
