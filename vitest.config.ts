@@ -55,20 +55,17 @@ const realProcesses: ProjectOptions = {
   sequence: { groupOrder: 1 },
 }
 
+/** The files of the full tier share their workers, because loading the laboratory takes over a second. */
+const inSharedWorkers: ProjectOptions = {
+  isolate: false,
+  setupFiles: ['scripts/resolve-sources.ts', 'cluster-tests/test/support/kill-leftovers.ts'],
+}
+
 /**
  * The random fault plans run beside the tests with real processes, at a low priority. They take
  * the additional worker.
  */
 const withBackgroundPlans: ProjectOptions = { ...realProcesses, maxWorkers: cores + 1 }
-
-/** The many files of `test/full/process/` share their workers, because loading the laboratory takes over a second. */
-const bundledProcesses: ProjectOptions = {
-  ...withBackgroundPlans,
-  isolate: false,
-  setupFiles: ['scripts/resolve-sources.ts', 'scripts/testing/kill-leftovers.ts'],
-  globalSetup: 'scripts/testing/bundle-command.ts',
-  env: { COMMAND_BUNDLE: commandBundle },
-}
 
 /** For tests with a tight bound on real time, which a busy neighbour could otherwise make fail. */
 const alone: ProjectOptions = { ...realProcesses, maxWorkers: 1, sequence: { groupOrder: 2 } }
@@ -104,8 +101,13 @@ export default defineConfig({
       project('quick:process', quickProcess, { ...realProcesses, sequence: { groupOrder: 0 } }),
       project('full', full, { ...sharedWorkers, exclude: [fullPlans, fullProcess, fullAlone] }),
       project('full:plans', fullPlans, withBackgroundPlans),
-      project('full:process', fullProcess, bundledProcesses),
-      project('full:alone', fullAlone, alone),
+      project('full:process', fullProcess, {
+        ...withBackgroundPlans,
+        ...inSharedWorkers,
+        globalSetup: 'scripts/testing/bundle-command.ts',
+        env: { COMMAND_BUNDLE: commandBundle },
+      }),
+      project('full:alone', fullAlone, { ...alone, ...inSharedWorkers }),
     ],
   },
 })
