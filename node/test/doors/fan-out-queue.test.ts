@@ -23,3 +23,29 @@ test('writes that do not fit into a turn wait, count as backlog, and keep their 
   }
   expect([written, queue.bytes, queue.isEmpty]).toEqual([all, 0, true])
 })
+
+test('the deliveries of several messages keep their order, also when more arrive while the queue drains', () => {
+  let nowMs = 0
+  const turns: (() => void)[] = []
+  const shares = new TimeShares({ monotonicMs: () => nowMs, nextTurn: (run) => turns.push(run) })
+  const queue = new FanOutQueue(shares, { login: undefined, door: 'nats', peer: 'a' })
+  const written: string[] = []
+  const expected: string[] = []
+  const write = (id: string, { name }: { name: string }) => {
+    nowMs += 1
+    written.push(`${name} ${id}`)
+  }
+  const [first, second] = [{ name: 'first' }, { name: 'second' }]
+  for (const message of [first, first, second, first]) {
+    for (let id = 0; id < 35; id += 1) {
+      queue.addDelivery(write, `${id}`, message, 5)
+      expected.push(`${message.name} ${id}`)
+    }
+    expect(queue.bytes).toBe(5 * (expected.length - written.length))
+    const before = written.length
+    turns.shift()!()
+    expect(written.length - before).toBeLessThanOrEqual(10)
+  }
+  while (turns.length > 0) turns.shift()!()
+  expect([written, queue.bytes, queue.isEmpty]).toEqual([expected, 0, true])
+})

@@ -68,6 +68,7 @@ export class ClientConversation {
   readonly #subscriptions = new Map<string, ClientSubscription>()
   readonly #subscriber: Subscriber
   readonly #fanOut: FanOutQueue
+  readonly #writeQueued = (id: string, message: CoreMessage): void => this.#write(id, message)
   readonly #deadline: WriteDeadline
   readonly traffic: ClientTraffic = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0 }
   #options: NatsConnectOptions = defaultConnectOptions
@@ -366,7 +367,7 @@ export class ClientConversation {
     if (subscription.delivered >= subscription.deliveriesMax) this.#remove(subscription)
     if (isWide || !this.#fanOut.isEmpty) {
       const bytes = message.payload.byteLength + (message.headers?.byteLength ?? 0) + waitingBytes
-      this.#fanOut.add(() => this.#write(subscription.id, message), bytes)
+      this.#fanOut.addDelivery(this.#writeQueued, subscription.id, message, bytes)
     } else this.#write(subscription.id, message)
     if (this.#backlogBytes > this.#context.limits.backlogBytesMax) this.#endSlow()
   }

@@ -4,13 +4,27 @@
 import type { Payer, TimeShares } from '../../access/time-shares.ts'
 import { invariant, required } from '../../observe/invariants.ts'
 
+/** Writes a message to the subscription `id`. It must not throw. */
+type Write<Message> = (id: string, message: Message) => void
+
+/** The waiting writes of one message. They share an entry, because an object for each would cause long GC pauses. */
+interface Entry {
+  readonly message: unknown
+  readonly write: (id: string) => void
+  /** The subscriptions to write to. Invariant: `written < ids.length` while the entry waits. */
+  readonly ids: string[]
+  written: number
+  /** The size of each write. */
+  readonly bytes: number
+}
+
 export class FanOutQueue {
   /** The size of the waiting writes. It counts towards the client's backlog, which bounds this queue. */
   bytes = 0
   readonly #shares: TimeShares
   readonly #payer: Payer
   /** The waiting writes from `#next` on, oldest first. Invariant: `#drain` is scheduled while there are any. */
-  #writes: { readonly write: () => void; readonly bytes: number }[] = []
+  #writes: Entry[] = []
   #next = 0
 
   constructor(shares: TimeShares, payer: Payer) {
@@ -28,9 +42,37 @@ export class FanOutQueue {
       this.#shares.measure(write)
       return
     }
-    this.bytes += bytes
-    if (this.#writes.push({ write, bytes }) === 1)
-      this.#shares.run(this.#payer, () => this.#drain())
+    this.#push({ message: undefined, write, ids: [''], written: 0, bytes })
+  }
+
+  /** Like `add`, for one of the many writes of a message. All calls for a message must pass the same `write` and `bytes`. */
+  addDelivery<Message extends object>(
+    write: Write<Message>,
+    id: string,
+    message: Message,
+    bytes: number,
+  ): void {
+    const last = this.#writes.at(-1)
+    if (last?.message === message && last.written < last.ids.length) {
+      last.ids.push(id)
+      this.bytes += bytes
+    } else this.#addFirstDelivery(write, id, message, bytes)
+  }
+
+  #addFirstDelivery<Message>(
+    write: Write<Message>,
+    id: string,
+    message: Message,
+    bytes: number,
+  ): void {
+    if (this.isEmpty && !this.#shares.isSpent) this.#shares.measure(() => write(id, message))
+    else
+      this.#push({ message, write: (each) => write(each, message), ids: [id], written: 0, bytes })
+  }
+
+  #push(entry: Entry): void {
+    this.bytes += entry.bytes
+    if (this.#writes.push(entry) === 1) this.#shares.run(this.#payer, () => this.#drain())
   }
 
   /** Drops the waiting writes, because the connection has ended. */
@@ -42,9 +84,11 @@ export class FanOutQueue {
 
   #drain(): void {
     while (this.#next < this.#writes.length) {
-      const { write, bytes } = required(this.#writes[this.#next++], 'the queue has no gaps')
-      this.bytes -= bytes
-      write()
+      const entry = required(this.#writes[this.#next], 'the queue has no gaps')
+      const id = required(entry.ids[entry.written++], 'a waiting entry has a write left')
+      if (entry.written === entry.ids.length) this.#next += 1
+      this.bytes -= entry.bytes
+      entry.write(id)
       if (this.#shares.isSpent) break
     }
     if (2 * this.#next >= this.#writes.length) {
