@@ -361,7 +361,7 @@ export class ClientConversation {
    * must never throw.
    */
   #deliver(subscription: ClientSubscription, message: CoreMessage, isWide: boolean): void {
-    if (this.#subscriptions.get(subscription.id) !== subscription) return
+    if (subscription.hasEnded) return
     if (!this.#isStillAllowed(subscription)) return
     subscription.delivered += 1
     if (subscription.delivered >= subscription.deliveriesMax) this.#remove(subscription)
@@ -420,6 +420,7 @@ export class ClientConversation {
   }
 
   #remove(subscription: ClientSubscription): void {
+    subscription.hasEnded = true
     this.#subscriptions.delete(subscription.id)
     this.#withdraw(subscription)
   }
@@ -428,6 +429,7 @@ export class ClientConversation {
   #removeAll(): void {
     const { logins, log } = this.#context
     const ended = [...this.#subscriptions.values()]
+    for (const subscription of ended) subscription.hasEnded = true
     this.#subscriptions.clear()
     logins.shares.begin(this.#caller, this.#withdrawing(ended), (error) =>
       log.error('door.connection-failed', { from: this.#link.peer, error }),

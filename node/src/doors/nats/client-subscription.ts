@@ -18,6 +18,8 @@ export class ClientSubscription implements Subscription {
   readonly queue: string | undefined
   readonly id: string
   delivered = 0
+  /** True once the connection has dropped this subscription. The router may still match it for a while. */
+  hasEnded = false
   /** The number of deliveries after which the subscription ends automatically. */
   deliveriesMax: number = Number.POSITIVE_INFINITY
   /** The last access table in which the client was found to have the right to this subscription. */
