@@ -38,11 +38,7 @@ export class FanOutQueue {
 
   /** Calls `write` now if the turn has time left, and otherwise after the earlier writes. It must not throw. */
   add(write: () => void, bytes: number): void {
-    if (this.isEmpty && !this.#shares.isSpent) {
-      this.#shares.measure(write)
-      return
-    }
-    this.#push({ message: undefined, write, ids: [''], written: 0, bytes })
+    this.#writeOrQueue(write, '', undefined, bytes)
   }
 
   /** Like `add`, for one of the many writes of a message. All calls for a message must pass the same `write` and `bytes`. */
@@ -56,22 +52,22 @@ export class FanOutQueue {
     if (last?.message === message && last.written < last.ids.length) {
       last.ids.push(id)
       this.bytes += bytes
-    } else this.#addFirstDelivery(write, id, message, bytes)
+    } else this.#writeOrQueue(write, id, message, bytes)
   }
 
-  #addFirstDelivery<Message>(
-    write: Write<Message>,
-    id: string,
-    message: Message,
-    bytes: number,
-  ): void {
-    if (this.isEmpty && !this.#shares.isSpent) this.#shares.measure(() => write(id, message))
-    else
-      this.#push({ message, write: (each) => write(each, message), ids: [id], written: 0, bytes })
-  }
-
-  #push(entry: Entry): void {
-    this.bytes += entry.bytes
+  #writeOrQueue<Message>(write: Write<Message>, id: string, message: Message, bytes: number): void {
+    if (this.isEmpty && !this.#shares.isSpent) {
+      this.#shares.measure(() => write(id, message))
+      return
+    }
+    this.bytes += bytes
+    const entry: Entry = {
+      message,
+      write: (each) => write(each, message),
+      ids: [id],
+      written: 0,
+      bytes,
+    }
     if (this.#writes.push(entry) === 1) this.#shares.run(this.#payer, () => this.#drain())
   }
 
