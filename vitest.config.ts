@@ -55,7 +55,7 @@ const realProcesses: ProjectOptions = {
   sequence: { groupOrder: 1 },
 }
 
-/** The files of the full tier share their workers, because loading the laboratory takes over a second. */
+/** Reuses a worker for many test files, because each new worker needs over a second to load the sources. */
 const inSharedWorkers: ProjectOptions = {
   isolate: false,
   setupFiles: ['scripts/resolve-sources.ts', 'cluster-tests/test/support/kill-leftovers.ts'],

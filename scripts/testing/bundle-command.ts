@@ -16,7 +16,7 @@ export const commandBundle = resolve(repository, 'node_modules/.cache/command/ma
  * node that runs for a long time, whereas most nodes of a test end after a few seconds.
  */
 const shortRunSettings: Readonly<Record<string, readonly (readonly [string, string])[]>> = {
-  // V8 optimizes later. Optimizing early pays off only after several thousand writes.
+  // V8's optimizing compilers start later, because compiling early pays off only after several thousand writes.
   'node/src/assembly/v8-flags.io.ts': [
     ['--no-maglev', '--invocation-count-for-maglev=1500'],
     ['--invocation-count-for-turbofan=400', '--invocation-count-for-turbofan=30000'],

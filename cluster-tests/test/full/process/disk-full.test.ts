@@ -82,7 +82,7 @@ async function fillAndFree(
       nodes: 1,
       folder: join(disk, 'cluster'),
       arguments: ['--disk-reserve-bytes', String(reserveBytes)],
-      // The sizes of the disks are chosen for the usual WAL files, and the bundle has smaller ones.
+      // Run the sources instead of the bundled command, because these disks are sized for WAL files of 64 MiB.
       environment: () => ({ COMMAND_BUNDLE: '' }),
     }),
   )
