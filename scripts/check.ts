@@ -1,9 +1,12 @@
 // `npm run check` runs the linter, the compiler and the repository checks, and fails if any of them fails. They run at
 // the same time, because each of them leaves cores idle. The output of each is printed in one piece when it ends.
+// `npm test` passes `--skip-lint`, because the linter needs more CPU time than the other two together. CI runs the linter
+// in .ci/lint.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 
-const commands: readonly string[] = ['biome check', 'tsc -b', 'node scripts/tidy.ts']
+const linter: readonly string[] = process.argv.includes('--skip-lint') ? [] : ['biome check']
+const commands: readonly string[] = [...linter, 'tsc -b', 'node scripts/tidy.ts']
 
 /** The compiler is a Go program. It needs a fifth less CPU time if it collects garbage less often. */
 const env = { GOGC: '400', GOMEMLIMIT: '4GiB', ...process.env }
