@@ -46,6 +46,9 @@ const lasting = (durationMs: number): Partial<Plan> => ({
   workload: { ...smallPlan([]).workload, durationMs, everyMs: 1_000 },
 })
 
+/** Sends as many records as `smallPlan`, but in fewer batches, which are cheaper to simulate. */
+const inBursts: Partial<Plan> = { workload: { ...smallPlan([]).workload, everyMs: 100, burst: 8 } }
+
 interface Example {
   readonly step?: Partial<Step>
   readonly plan?: Partial<Plan>
@@ -161,7 +164,8 @@ describe('every fault of a plan takes effect, and is over when it is healed', ()
 
   test.each(Object.entries(steps))('%s', { timeout: 60_000 }, (fault, example) => {
     const { step, plan, beside = [] } = example
-    const result = runPlan(smallPlan([{ ...step, fault } as Partial<Step>, ...beside], plan))
+    const faults = [{ ...step, fault } as Partial<Step>, ...beside]
+    const result = runPlan(smallPlan(faults, { ...inBursts, ...plan }))
     expect(result.violations).toEqual([])
     expect(result.applied).toMatchObject({ [fault]: 1 })
     const others = Object.entries(result.applied).filter(([name]) => name !== fault)

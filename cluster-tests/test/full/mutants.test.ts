@@ -3,7 +3,7 @@
 // for all of them with random plans. With UPDATE_MUTANTS=1, each kept plan gets the seed that found its
 // mutant, so that later runs need not try the seeds before it.
 import { readFileSync, writeFileSync } from 'node:fs'
-import { parsePlan, runPlan } from 'quorate/laboratory'
+import { type Plan, parsePlan, runPlan } from 'quorate/laboratory'
 import { afterAll, describe, expect, test } from 'vitest'
 import { MutantProcess } from '../../src/mutants/ask.ts'
 import { keptPath } from '../../src/mutants/mutants-chaos.ts'
@@ -26,6 +26,16 @@ const searched: readonly string[] = [
   'resend-appended-again',
 ]
 
+/** The violations of each plan that the unbroken build has run. Several mutants have the same plan. */
+const unbrokenResults = new Map<string, readonly string[]>()
+
+function unbrokenViolations(plan: Plan): readonly string[] {
+  const key = JSON.stringify(plan)
+  const violations = unbrokenResults.get(key) ?? runPlan(plan).violations
+  unbrokenResults.set(key, violations)
+  return violations
+}
+
 const child = new MutantProcess()
 afterAll(() => child.stop())
 
@@ -39,7 +49,7 @@ describe.each(mutants)('a build in which $harm', ({ name }) => {
     const { violations, plans } = await child.ask(name, 'replay', keptPath(name), seedsTried)
     expect(violations).not.toEqual([])
     const seed = plan.seed + plans - 1
-    expect(runPlan({ ...plan, seed }).violations).toEqual([])
+    expect(unbrokenViolations({ ...plan, seed })).toEqual([])
     if (process.env['UPDATE_MUTANTS'] === '1') keepSeed(name, seed)
   })
 })
