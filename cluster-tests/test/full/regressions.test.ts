@@ -6,7 +6,10 @@ import { expect, test } from 'vitest'
 const folder = resolve(import.meta.dirname, '../../regressions')
 const names = readdirSync(folder).filter((name) => name.endsWith('.json'))
 
-test.each(names)('the plan %s, which once failed, holds', (name) => {
+/** The longest plan needs about 30 seconds on a slow machine. The plans check their own bounds in simulated time. */
+const timeout = 120_000
+
+test.each(names)('the plan %s, which once failed, holds', { timeout }, (name) => {
   const plan = parsePlan(JSON.parse(readFileSync(resolve(folder, name), 'utf8')))
   expect(runPlan(plan).violations).toEqual([])
 })
