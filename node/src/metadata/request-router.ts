@@ -60,12 +60,22 @@ const retryMs = 50
  * replies per node. This limit is half that number, so that a retry still finds the reply to its earlier attempt.
  */
 const attemptsMax = Math.floor(limits.rememberedRequestsMax / 2)
+/**
+ * The maximum number of read attempts in flight to the leader. Further reads wait and then share one attempt. Without
+ * this limit, thousands of reads could queue ahead of the heartbeats and cause an election. The limit is above 1 so that
+ * a lost attempt does not delay all later reads until its timeout.
+ */
+const readAttemptsMax = 8
 
 export class RequestRouter {
   readonly #dependencies: RouterDependencies
   readonly #pending = new Set<PendingProposal | PendingRead>()
   /** The number of proposals that have an attempt in flight. */
   #attempts = 0
+  /** The pending reads that the next read attempt will serve. */
+  readonly #queuedReads = new Set<PendingRead>()
+  /** The read attempts in flight to the current leader. Attempts to a former leader, which may be frozen, do not count. */
+  #readAttempts: { readonly leader: string; count: number } | undefined
   #retryArmed = false
 
   constructor(dependencies: RouterDependencies) {
@@ -95,13 +105,15 @@ export class RequestRouter {
    */
   retry(): void {
     const nowMs = this.#dependencies.nowMs()
+    this.#queuedReads.clear()
     for (const pending of [...this.#pending]) {
       if (pending.kind === 'read' && this.#settleRead(pending)) continue
       if (pending.deadlineMs <= nowMs) {
         this.#pending.delete(pending)
         pending.respond({ error: lateError(pending) })
-      } else if (!pending.attempted) this.#attempt(pending)
+      } else if (!pending.attempted) this.#sendOrQueue(pending)
     }
+    this.#attemptReads()
     this.#armRetry()
   }
 
@@ -109,6 +121,7 @@ export class RequestRouter {
   close(): void {
     const open = [...this.#pending]
     this.#pending.clear()
+    this.#queuedReads.clear()
     for (const pending of open) {
       const code = isDoubtful(pending) ? 'QUORATE_UNKNOWN_OUTCOME' : 'QUORATE_SHUTTING_DOWN'
       pending.respond({ error: new QuorateError(code, 'metadata') })
@@ -121,8 +134,14 @@ export class RequestRouter {
       return
     }
     this.#pending.add(pending)
-    this.#attempt(pending)
+    this.#sendOrQueue(pending)
+    this.#attemptReads()
     this.#armRetry()
+  }
+
+  #sendOrQueue(pending: PendingProposal | PendingRead): void {
+    if (pending.kind === 'propose') this.#attemptProposal(pending)
+    else this.#queuedReads.add(pending)
   }
 
   #armRetry(): void {
@@ -131,27 +150,44 @@ export class RequestRouter {
     this.#dependencies.retryLater(retryMs)
   }
 
-  #attempt(pending: PendingProposal | PendingRead): void {
-    const { node, forwarder, leaderNode, nowMs, proposeHere, readHere } = this.#dependencies
+  #attemptProposal(pending: PendingProposal): void {
+    const { node, forwarder, leaderNode, nowMs, proposeHere } = this.#dependencies
     const leader = leaderNode()
-    if (leader === undefined) return
-    if (pending.kind === 'propose') {
-      if (this.#attempts >= attemptsMax) return
-      this.#attempts += 1
-      pending.attempted = true
-      const settle = (outcome: CallResult<ProposalResult>) => this.#settleProposal(pending, outcome)
-      const { request, deadlineMs } = pending
-      if (leader === node) proposeHere(request, deadlineMs, settle)
-      else {
-        const withinMs = Math.max(0, Math.ceil(deadlineMs - nowMs()))
-        forwarder.propose(leader, encodeMetadataRequest(request), withinMs, this.#inTurn(settle))
-      }
-    } else {
-      pending.attempted = true
-      const settle = (outcome: CallResult<number>) => this.#confirmRead(pending, outcome)
-      if (leader === node) readHere(settle)
-      else forwarder.read(leader, this.#inTurn(settle))
+    if (leader === undefined || this.#attempts >= attemptsMax) return
+    this.#attempts += 1
+    pending.attempted = true
+    const settle = (outcome: CallResult<ProposalResult>) => this.#settleProposal(pending, outcome)
+    const { request, deadlineMs } = pending
+    if (leader === node) proposeHere(request, deadlineMs, settle)
+    else {
+      const withinMs = Math.max(0, Math.ceil(deadlineMs - nowMs()))
+      forwarder.propose(leader, encodeMetadataRequest(request), withinMs, this.#inTurn(settle))
     }
+  }
+
+  /**
+   * Makes one attempt for all queued reads. A read never joins an attempt that is already in flight, because the answer
+   * to that attempt could miss a change that was committed before the read began.
+   */
+  #attemptReads(): void {
+    const { node, forwarder, leaderNode, readHere, inTurn } = this.#dependencies
+    const leader = leaderNode()
+    if (leader === undefined || this.#queuedReads.size === 0) return
+    if (this.#readAttempts?.leader !== leader) this.#readAttempts = { leader, count: 0 }
+    const attempts = this.#readAttempts
+    if (attempts.count >= readAttemptsMax) return
+    attempts.count += 1
+    const reads = [...this.#queuedReads]
+    this.#queuedReads.clear()
+    for (const pending of reads) pending.attempted = true
+    const settle = (outcome: CallResult<number>): void => {
+      attempts.count -= 1
+      for (const pending of reads) this.#confirmRead(pending, outcome)
+      // The next attempt needs its own turn, because the local leader may be calling this while it steps down.
+      if (this.#queuedReads.size > 0) inTurn(() => this.#attemptReads())
+    }
+    if (leader === node) readHere(settle)
+    else forwarder.read(leader, this.#inTurn(settle))
   }
 
   #inTurn<Value>(settle: Respond<Value>): Respond<Value> {

@@ -160,6 +160,43 @@ describe('requests to the metadata shard', () => {
     expect(answers).toEqual([{ value: 5 }])
   })
 
+  test('a flood of reads shares a few attempts, each of which began after its reads', () => {
+    leader = 'n2'
+    for (let at = 0; at < 500; at++) read()
+    requests.retry()
+    expect(reads).toHaveLength(8)
+    for (const { answer } of reads.splice(0)) answer({ value: 5 })
+    expect(answers).toHaveLength(8)
+    expect(reads).toHaveLength(1)
+    read()
+    reads[0]!.answer({ value: 5 })
+    expect(answers).toHaveLength(500)
+    reads[1]!.answer({ value: 5 })
+    expect(answers).toEqual(Array(501).fill({ value: 5 }))
+  })
+
+  test('reads that share a failed attempt are retried together, each until its own deadline', () => {
+    for (const deadlineMs of [100, 200, 200]) read(deadlineMs)
+    leader = 'n2'
+    requests.retry()
+    reads[0]!.answer(refused('QUORATE_NOT_LEADER'))
+    expect(reads).toHaveLength(1)
+    nowMs = 100
+    requests.retryDue()
+    reads[1]!.answer({ value: 5 })
+    expect(errors()).toEqual([['QUORATE_TIMEOUT', 'unknown'], 'ok', 'ok'])
+  })
+
+  test('unanswered reads at a former leader do not delay reads at the new one', () => {
+    leader = 'n2'
+    for (let at = 0; at < 10; at++) read()
+    leader = 'n3'
+    requests.retry()
+    expect(reads.at(-1)!.to).toBe('n3')
+    reads.at(-1)!.answer({ value: 5 })
+    expect(errors()).toEqual(['ok', 'ok'])
+  })
+
   test('no more attempts are out than the shard remembers answers for', () => {
     leader = 'n2'
     for (let at = 0; at < 200; at++) propose()
