@@ -22,9 +22,19 @@ function turnsOf(actors: readonly string[], stepMs: number): string[] {
     },
   })
   let steps = ''
+  // Like the real scheduler, the actors ask for a turn when the first of them gets a message.
+  let hasTurn = false
+  const runActors = (): void => {
+    for (const mailbox of mailboxes) while (mailbox.length > 0) mailbox.shift()!()
+    hasTurn = false
+  }
   const mailboxes = actors.map((names) => {
     const mailbox: (() => void)[] = []
-    const later = (run: () => void): void => void mailbox.push(run)
+    const later = (run: () => void): void => {
+      mailbox.push(run)
+      if (!hasTurn) due.push(runActors)
+      hasTurn = true
+    }
     const task = (name: string, left: number): void =>
       pacer.run(() => {
         nowMs += stepMs
@@ -36,7 +46,6 @@ function turnsOf(actors: readonly string[], stepMs: number): string[] {
   })
   do {
     for (const run of due.splice(0)) run()
-    for (const mailbox of mailboxes) while (mailbox.length > 0) mailbox.shift()!()
     if (steps !== '') turns.push(steps)
     steps = ''
   } while (due.length > 0)

@@ -63,7 +63,9 @@ export class Pacer {
       return
     }
     const first = this.#waiting.shift()
-    if (this.#waiting.length > 0) this.#host.nextTurn(() => this.#releaseFirst())
+    const hasMore = this.#waiting.length > 0
+    // The actor must ask for its turn first. Otherwise the next step would be released before this one has set its pause.
     first?.()
+    if (hasMore) this.#host.nextTurn(() => this.#releaseFirst())
   }
 }
