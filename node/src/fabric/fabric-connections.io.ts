@@ -3,7 +3,7 @@
 // client has given up. It also tries during a long outage, because the client does not say why its attempts fail.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { NatsConnection } from '@nats-io/transport-node'
-import { NatsBus } from '@quorate/client/private'
+import type { NatsBus } from '@quorate/client/private'
 import type { QuorateError } from '@quorate/protocol'
 import type { EventLog } from '../observe/log.ts'
 import type { FabricBuses, FabricOptions } from './fabric-options.ts'
@@ -37,7 +37,7 @@ export async function openFabricConnections(
     new KeptConnection(bus, { ...target, skipped, name: `${target.name} ${name}` }, failed)
   const control = keep('control', new SocketBus())
   const bulk = keep('bulk', new SocketBus())
-  const plain = keep('plain', new NatsBus())
+  const plain = keep('plain', new SocketBus({ isPaced: true }))
   const all = [control, bulk, plain]
   const close = async (): Promise<void> => void (await Promise.all(all.map((one) => one.close())))
   const errors = await Promise.all(all.map((one) => one.attempt()))

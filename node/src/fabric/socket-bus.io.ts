@@ -1,4 +1,4 @@
-// The `Bus` of a node's streams, which writes and reads their messages directly on the socket of the official NATS client.
+// The `Bus` of a node, which writes and reads messages without headers directly on the socket of the official NATS client.
 // The client copies a payload up to three times, and creates several promises for each read and each write. It still
 // does everything else: TLS, the login, pings, subscriptions, errors and reconnecting.
 //
@@ -7,6 +7,7 @@ import type { Socket } from 'node:net'
 import { type FabricConnection, NatsBus, SocketMessage } from '@quorate/client/private'
 import { type Chunks, chunksOf } from '@quorate/protocol'
 import { MessageReader } from './message-reader.io.ts'
+import { pacedListener } from './paced-reading.io.ts'
 
 /** The part of the client's `ProtocolHandler` that the bus uses. Each reconnection replaces `transport` and `parser`. */
 interface ClientInternals {
@@ -34,13 +35,14 @@ export class SocketBus extends NatsBus {
   /** The socket on which the client has logged in. It is undefined while the bus is down. */
   #socket: Socket | undefined
 
-  constructor() {
+  /** `isPaced` limits the time for reading in each turn of the event loop. Use it if the senders have no flow control. */
+  constructor({ isPaced = false }: { readonly isPaced?: boolean } = {}) {
     super()
     this.watch({
       up: () => {
         const client = this.#client
         const socket = client?.connected ? client.transport.socket : undefined
-        if (client && socket && socket !== this.#socket) takeOverReading(client, socket)
+        if (client && socket && socket !== this.#socket) takeOverReading(client, socket, isPaced)
         this.#socket = socket
       },
       down: () => {
@@ -109,7 +111,7 @@ function writeMessage(socket: Socket, line: string, { pieces }: Chunks): void {
 }
 
 /** Replaces the client as the socket's reader, from the first chunk that begins with an operation. */
-function takeOverReading(client: ClientInternals, socket: Socket): void {
+function takeOverReading(client: ClientInternals, socket: Socket, isPaced: boolean): void {
   const { transport, parser, subscriptions } = client
   const [readByClient] = socket.listeners('data')
   const reader = new MessageReader({
@@ -118,7 +120,7 @@ function takeOverReading(client: ClientInternals, socket: Socket): void {
     other: (bytes) => parser.parse(bytes),
   })
   let isTakenOver = false
-  socket.removeAllListeners('data').on('data', (chunk: Buffer) => {
+  const read = (chunk: Buffer): void => {
     isTakenOver ||= transport.yields.length === 0 && parser.state === betweenOperations
     try {
       if (isTakenOver) reader.push(chunk)
@@ -127,5 +129,6 @@ function takeOverReading(client: ClientInternals, socket: Socket): void {
       // The server has broken the protocol. The client reconnects when the socket has closed.
       socket.destroy(error as Error)
     }
-  })
+  }
+  socket.removeAllListeners('data').on('data', isPaced ? pacedListener(socket, read) : read)
 }
