@@ -15,8 +15,7 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-shaped': { plansMin: 36, plansMax: 120 },
   // Each soak test simulates days of a cluster, and costs as much as several other plans.
   'sim-life': { plansMin: 6, plansMax: 6 },
-  // The promising seeds draw the scene in which retention can overtake a group. It does so with few of them.
-  'sim-groups': { plansMin: 36, plansMax: 240, promisingSeeds: [175, 139, 165, 191, 217] },
+  'sim-groups': { plansMin: 36, plansMax: 120 },
   // These seeds draw each scene, and a few plans of other kinds.
   'sim-held': { plansMin: 20, plansMax: 120 },
   'sim-combined': { plansMin: 80, plansMax: 240 },

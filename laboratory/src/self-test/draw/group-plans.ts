@@ -87,10 +87,14 @@ const cutKeys: Scene = (plan) => ({
   provoke: ['delivery.window-tiny', 'delivery.turn-short'],
 })
 
-/** Returns a scenario in which retention reaches failed records, and records that a paused group has not received. */
+/**
+ * Returns a scenario in which retention reaches failed records, and records that a paused group has not received. The
+ * pause is long because retention deletes segments only several seconds after they have expired.
+ */
 function retiring(unsettled: NonNullable<Plan['unsettled']>): Scene {
   return (plan) => ({
-    ...scene({ terminalPerMille: 50 }, at(2_500, 'pause-group', 4_000))(plan),
+    ...scene({ terminalPerMille: 50 }, at(2_500, 'pause-group', 9_000))(plan),
+    workload: { ...plan.workload, durationMs: Math.max(plan.workload.durationMs, 12_000) },
     unsettled,
     provoke: [
       ...(Array.isArray(plan.provoke) ? plan.provoke : []),
