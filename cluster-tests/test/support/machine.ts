@@ -85,7 +85,7 @@ export class Machine {
   async #start(): Promise<void> {
     const [file, ...words] = this.#local(this.execStart).split(' ')
     const env = { PATH: `${this.#site.prefix}/bin` }
-    const service = spawn(file!, words, { ...ownerOfServer(), cwd: '/', env })
+    const service = spawn(file!, words, { ...ownerOfServer(), cwd: '/', env, detached: true })
     this.#service = service
     await superviseService(service, this)
   }

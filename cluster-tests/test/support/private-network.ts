@@ -67,7 +67,7 @@ export class NetworkMachine {
 
   /** Starts one command, which runs until the test ends. */
   start(command: string): ChildProcessWithoutNullStreams {
-    const options = { cwd: this.#folder, env: environment }
+    const options = { cwd: this.#folder, env: environment, detached: true }
     const child = owned(spawn('nsenter', this.#entering(`exec ${command}`), options))
     child.stderr.on('data', (text) => {
       this.journal += text

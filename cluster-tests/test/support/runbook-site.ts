@@ -224,7 +224,7 @@ export class RunbookMachine {
       ...this.variables,
     }
     const words = ['--norc', '-c', `exec ${this.#local(command)}`]
-    const service = spawn('bash', words, { cwd: this.#folder, env })
+    const service = spawn('bash', words, { cwd: this.#folder, env, detached: true })
     this.#service = service
     await superviseService(service, this)
   }

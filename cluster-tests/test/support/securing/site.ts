@@ -98,6 +98,7 @@ export class Site {
     const child = spawn(process.execPath, [script, ...command.split(' ')], {
       env: { COMMAND_BUNDLE: process.env['COMMAND_BUNDLE'] },
       stdio: ['ignore', 'pipe', 'pipe'],
+      detached: command.startsWith('server start'),
     })
     const shown = { source: `quorate ${command}`, text: '' }
     this.shown.push(shown, { source: 'the process list', text: processList() })
