@@ -78,7 +78,7 @@ class Teller {
         this.told.set(transfer, error.outcome)
       }
       // The pause limits the load.
-      await pause(50)
+      await pause(150)
     }
   }
 }

@@ -20,8 +20,8 @@ import { drainGroup, kcat, readTopic, writeTopic } from '../../support/kafka/kca
 import { needs } from '../../support/needs.ts'
 
 const partitions = 3
-/** The pause between the sends of each producer to each partition. Each client sends 60 records per second. */
-const everyMs = 100
+/** The pause between the sends of each producer to each partition. Each client sends 30 records per second. */
+const everyMs = 200
 
 /** Reads all that is stored, through whatever happens, and holds that offsets have no gap. */
 class Follower {
