@@ -1,5 +1,5 @@
 // `delay` and `timer` in transactions and half messages, through the client library. The forms with a store are in
-// testing/database-producer.test.ts and consuming/store.test.ts.
+// testing/database-producer.test.ts and full/consuming/store.test.ts.
 import { TerminalError, topic } from '@quorate/client'
 import { apiSubject } from '@quorate/protocol'
 import { expect, test } from 'vitest'

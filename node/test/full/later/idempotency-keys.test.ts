@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { notes, range, refusalOf, sceneOf } from './support/scene.ts'
+import { notes, range, refusalOf, sceneOf } from '../../later/support/scene.ts'
 
 test('a key that is used again gives the first place, and with another value an error', async () => {
   const { producer, readable } = await sceneOf()

@@ -7,7 +7,7 @@ import { describeFailure } from '@quorate/cli/failure'
 import { inFlagWords } from '@quorate/cli/flag-wording'
 import { type ConsumeOptions, type Message, type Store, sqliteStore, topic } from '@quorate/client'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type Job, jobs, never, range, sceneOf } from './support/scene.ts'
+import { type Job, jobs, never, range, sceneOf } from '../../consuming/support/scene.ts'
 
 const results = topic<number>('results')
 const byKey = { idempotencyKey: ({ key }: Job) => key }

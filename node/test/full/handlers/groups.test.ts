@@ -3,10 +3,10 @@
 
 import { maxPayloadBytes, QuorateError, type Verb } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import { limits } from '../../src/limits/limits.ts'
-import { groupSettings } from '../../src/metadata/group-settings.ts'
-import type { LedGroup, LocalGroups } from '../../src/partition/delivery/local-groups.ts'
-import { FakeNode, TestRequest } from './fake-node.ts'
+import { limits } from '../../../src/limits/limits.ts'
+import { groupSettings } from '../../../src/metadata/group-settings.ts'
+import type { LedGroup, LocalGroups } from '../../../src/partition/delivery/local-groups.ts'
+import { FakeNode, TestRequest } from '../../handlers/fake-node.ts'
 
 /** A node that leads every partition, and whose peers are down. */
 function leading(

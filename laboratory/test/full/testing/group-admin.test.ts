@@ -1,7 +1,7 @@
 // What operators see of groups and do to them, through the public client on a simulated cluster.
 import { type GroupOptions, TerminalError, topic } from '@quorate/client'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { testCluster } from '../../src/testing/index.ts'
+import { testCluster } from '../../../src/testing/index.ts'
 
 const jobs = topic('jobs', { codec: 'text' })
 const refusal = (code: string, words = '') => ({ code, message: expect.stringContaining(words) })

@@ -6,12 +6,12 @@ import { join } from 'node:path'
 import { ActorSystem, keyedRandom } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { createNodeDisk } from '../../src/storage/disk/disk.io.ts'
-import { type Disk, DiskError, ofDisk } from '../../src/storage/disk/disk.ts'
-import { manifestPaths, readManifestSync } from '../../src/storage/folder/manifest.ts'
-import { formatNode } from '../../src/storage/offline/format.ts'
-import { openStorage, type StorageEvent } from '../../src/storage/storage.ts'
-import { makeRecords, metadata, smallOptions, testPlan } from './harness.ts'
+import { createNodeDisk } from '../../../src/storage/disk/disk.io.ts'
+import { type Disk, DiskError, ofDisk } from '../../../src/storage/disk/disk.ts'
+import { manifestPaths, readManifestSync } from '../../../src/storage/folder/manifest.ts'
+import { formatNode } from '../../../src/storage/offline/format.ts'
+import { openStorage, type StorageEvent } from '../../../src/storage/storage.ts'
+import { makeRecords, metadata, smallOptions, testPlan } from '../../storage/harness.ts'
 
 const host = {
   monotonicMs: () => Math.floor(performance.now()),

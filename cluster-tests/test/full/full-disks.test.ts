@@ -1,6 +1,6 @@
 import { parsePlan, runPlan } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
-import kept from './support/beyond-plans.json' with { type: 'json' }
+import kept from '../support/beyond-plans.json' with { type: 'json' }
 
 test('a disk that is full too briefly for any write does not count for what a later one refused', () => {
   const plan = parsePlan(kept[0])

@@ -3,7 +3,7 @@
 import { DatabaseSync } from 'node:sqlite'
 import { sqliteStore, topic } from '@quorate/client'
 import { expect, onTestFinished, test } from 'vitest'
-import { type ProcessContext, runChaos, testCluster } from '../../src/testing/index.ts'
+import { type ProcessContext, runChaos, testCluster } from '../../../src/testing/index.ts'
 
 const jobs = topic('jobs', { codec: 'text' })
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000]

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { outOfOrder, range, sceneOf } from './support/scene.ts'
+import { outOfOrder, range, sceneOf } from '../../consuming/support/scene.ts'
 
 async function backlog(members: number, partitions: number, records: number, hotEvery: number) {
   const scene = await sceneOf(3, partitions)

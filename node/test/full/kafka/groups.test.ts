@@ -1,10 +1,10 @@
 // Tests the group APIs through the Kafka door of a simulated cluster.
 
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
-import { RightsRig } from '../access/rights-rig.ts'
-import { changeLimits } from './mixed-rig.ts'
-import { KafkaTestClient } from './support.ts'
+import { kafkaErrors as errors } from '../../../src/api/kafka-errors.ts'
+import { RightsRig } from '../../access/rights-rig.ts'
+import { changeLimits } from '../../kafka/mixed-rig.ts'
+import { KafkaTestClient } from '../../kafka/support.ts'
 
 const subscription = Uint8Array.of(0, 0, 0, 0, 0, 1, 0, 6, ...Buffer.from('orders'))
 const assignment = Uint8Array.of(1, 2, 3)

@@ -1,7 +1,7 @@
 import { emptyChunks } from '@quorate/protocol'
 import { expect, test } from 'vitest'
-import { TestCluster } from '../node/cluster.ts'
-import { notes, range, sceneOf } from './support/scene.ts'
+import { notes, range, sceneOf } from '../../later/support/scene.ts'
+import { TestCluster } from '../../node/cluster.ts'
 
 test('the ttl of a delayed record begins when it is due', async () => {
   const { producer, jump, arrivals, readable } = await sceneOf()

@@ -2,8 +2,8 @@ import { damageableFiles, pickFile } from '@quorate/laboratory/simulator/devices
 import type { DiskDamage } from '@quorate/laboratory/simulator/devices/simulated-damage'
 import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import { type VerifiedRange, verifyStorage } from '../../src/storage/offline/verify.ts'
-import { folder, metadata, TestNode } from './harness.ts'
+import { type VerifiedRange, verifyStorage } from '../../../src/storage/offline/verify.ts'
+import { folder, metadata, TestNode } from '../../storage/harness.ts'
 
 /** A stopped node with segments, a checkpoint, and entries in the WAL. */
 function stopped(seed = 'verify'): TestNode {

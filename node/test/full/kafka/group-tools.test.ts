@@ -3,10 +3,10 @@
 import { descriptionText } from '@quorate/cli/group/describe'
 import { doctorText } from '@quorate/cli/group/doctor'
 import { describe, expect, test } from 'vitest'
-import { kafkaErrors } from '../../src/api/kafka-errors.ts'
-import { RightsRig, refused } from '../access/rights-rig.ts'
-import { changeLimits, MixedRig } from './mixed-rig.ts'
-import { KafkaTestClient } from './support.ts'
+import { kafkaErrors } from '../../../src/api/kafka-errors.ts'
+import { RightsRig, refused } from '../../access/rights-rig.ts'
+import { changeLimits, MixedRig } from '../../kafka/mixed-rig.ts'
+import { KafkaTestClient } from '../../kafka/support.ts'
 
 describe('the cursors of a Kafka group', () => {
   test('follow commits in both directions, stay inside the log, and exist only where the group has committed', () => {
