@@ -1,5 +1,5 @@
 // Limits the time that reading one socket takes in a turn of the event loop. Node.js reads up to 2 MiB in one turn, which
-// can be 50,000 small requests. Even refusing them all at once would delay heartbeats until an election starts.
+// can be 50,000 small requests. Even refusing them all at once would delay heartbeats long enough to cause an election.
 import type { Readable } from 'node:stream'
 import { turnMs } from '../access/time-shares.ts'
 
@@ -14,23 +14,25 @@ export function pacedListener(
   socket: Readable,
   read: (slice: Buffer) => void,
 ): (chunk: Buffer) => void {
-  /** The time at which reading must stop in this turn. It is undefined until the turn's first chunk arrives. */
-  let untilMs: number | undefined
+  /** The time that `read` has taken in this turn. It is undefined until the turn's first chunk arrives. */
+  let spentMs: number | undefined
   const endTurn = (): void => {
-    untilMs = undefined
+    spentMs = undefined
     socket.resume()
   }
   return (chunk) => {
-    if (untilMs === undefined) {
-      untilMs = performance.now() + turnMs
+    if (spentMs === undefined) {
+      spentMs = 0
       setImmediate(endTurn)
     }
     for (let at = 0; at < chunk.length && !socket.destroyed; at += sliceBytes) {
-      if (performance.now() >= untilMs) {
+      if (spentMs >= turnMs) {
         socket.pause().unshift(chunk.subarray(at))
         return
       }
+      const fromMs = performance.now()
       read(chunk.subarray(at, at + sliceBytes))
+      spentMs += performance.now() - fromMs
     }
   }
 }

@@ -1,4 +1,5 @@
-// The `Bus` of a node, which writes and reads messages without headers directly on the socket of the official NATS client.
+// The `Bus` of a node, which reads messages without headers directly from the socket of the official NATS client. It also
+// writes them directly if they have a reply subject, as the messages of streams do.
 // The client copies a payload up to three times, and creates several promises for each read and each write. It still
 // does everything else: TLS, the login, pings, subscriptions, errors and reconnecting.
 //

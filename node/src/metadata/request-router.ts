@@ -183,7 +183,7 @@ export class RequestRouter {
     const settle = (outcome: CallResult<number>): void => {
       attempts.count -= 1
       for (const pending of reads) this.#confirmRead(pending, outcome)
-      // The next attempt needs its own turn, because the local leader may be calling this while it steps down.
+      // The next attempt needs its own mailbox message, because this callback may run inside a Raft step.
       if (this.#queuedReads.size > 0) inTurn(() => this.#attemptReads())
     }
     if (leader === node) readHere(settle)

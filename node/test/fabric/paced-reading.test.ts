@@ -20,6 +20,10 @@ async function slicesByTurn(sliceMs: number): Promise<number[]> {
     slices.push({ turn, slice })
   }
   socket.on('data', pacedListener(socket, read))
+  // Other work between two chunks must not count as reading.
+  socket.on('data', () => {
+    nowMs += 50
+  })
   const chunks = ['abc', 'defgh'].map((pattern) => Buffer.alloc(32 * 1024, pattern))
   for (const chunk of chunks) socket.write(chunk)
   await once(socket.end(), 'end')

@@ -64,7 +64,7 @@ export class Pacer {
     }
     const first = this.#waiting.shift()
     const hasMore = this.#waiting.length > 0
-    // The actor must ask for its turn first. Otherwise the next step would be released before this one has set its pause.
+    // Send the step before scheduling the next release, so that the step runs first and can set its pause.
     first?.()
     if (hasMore) this.#host.nextTurn(() => this.#releaseFirst())
   }
