@@ -139,6 +139,6 @@ export class NodeRates {
     const partitions = topic && firstPartitionCount(topic)
     const stepMs = rate && rateStepMs(rate)
     if (partitions === undefined || stepMs === undefined) return undefined
-    return { key: `${id} ${stepMs} ${pattern}`, stepMs, topicId, partitions }
+    return { key: `${id} ${stepMs} ${pattern}`, stepMs, groupId: id, topicId, partitions }
   }
 }

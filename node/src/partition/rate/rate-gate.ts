@@ -111,12 +111,14 @@ export class RateGate implements Waiter {
     if (pool !== undefined && this.#ownsSlotsOf(pool)) pool.slots.disown(this.delivery.partition)
   }
 
+  /**
+   * Returns true if this gate contributes its partition's slots to the pool. It compares group ids, because a removed group
+   * can briefly share the pool with a new group of the same name, and must not take the slots away when it closes.
+   */
   #ownsSlotsOf({ limit }: RatePool): boolean {
     const { group, partition } = this.delivery
     return (
-      group.topicId === limit.topicId &&
-      partition !== replayPartition &&
-      partition < limit.partitions
+      group.id === limit.groupId && partition !== replayPartition && partition < limit.partitions
     )
   }
 

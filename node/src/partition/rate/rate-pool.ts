@@ -13,6 +13,8 @@ export interface RateLimit {
   /** Identifies the limit and determines its other fields. Nodes exchange slots only if their keys match. */
   readonly key: string
   readonly stepMs: number
+  /** The id of the group's registration at `topicId`. */
+  readonly groupId: number
   /** The topic whose partitions own the slots. */
   readonly topicId: number
   /** The number of partitions that own slots. Partitions that were added to the topic own none, and borrow them. */

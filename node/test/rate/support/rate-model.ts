@@ -39,7 +39,7 @@ export class Leader implements RatedDelivery {
 
   constructor(model: RateModel, node: number, topicId: number, partition: number, past: Past) {
     this.#model = model
-    this.group = { topicId } as GroupRecord
+    this.group = { id: topicId, topicId } as GroupRecord
     this.partition = partition
     this.partitions = model.limit.partitions
     this.clock = model.hosts[node]!
@@ -95,7 +95,13 @@ export class RateModel {
 
   constructor({ seed = 1, stepMs, skewsMs, leaders }: ModelOptions) {
     this.simulation = new Simulation(seed)
-    this.limit = { key: 'limit', stepMs, topicId: owningTopic, partitions: leaders.length }
+    this.limit = {
+      key: 'limit',
+      stepMs,
+      groupId: owningTopic,
+      topicId: owningTopic,
+      partitions: leaders.length,
+    }
     this.hosts = skewsMs.map((skewMs, node) => {
       const host = this.simulation.host(`${node}`)
       host.jumpWall(skewMs)
