@@ -169,6 +169,13 @@ function checkTransactions(restore: ObservedRestore): string[] {
   const facts = new Set(
     keys.flatMap((key) => steps.get(key)!.map(({ kind, id }) => `${key} ${kind} ${id}`)),
   )
+  // A restore commits some shares itself. No node reports those entries, and retention may delete them, so the final
+  // state can be the only evidence.
+  for (const key of keys) {
+    const final = after.partitions.get(key)!.machine.part(holds)
+    for (const { id } of before.partitions.get(key)!.machine.part(holds).all())
+      if (final.stateOf(id) === 'committed') facts.add(`${key} commits ${id}`)
+  }
   const nameOf = (key: ShardKey): string => before.partitions.get(key)!.name
   const torn = new Map<string, string>()
   const wrong: string[] = []
