@@ -14,6 +14,7 @@ export const backupLevel = 6
 export const zonesLevel = 6
 export const keptMarksLevel = 7
 export const scheduleUsersLevel = 7
+export const timerControlLevel = 7
 export const errorLineLevel = 7
 export const backupTimeLevel = 7
 export const reducedTopicsLevel = 7

@@ -43,6 +43,18 @@ export const httpRoutes = {
   },
   listDelayed: { method: 'GET', path: '/topics/{topic}/delayed', verb: 'delayed' },
   cancelDelayed: { method: 'POST', path: '/topics/{topic}/delayed/cancel', verb: 'cancel' },
+  fireDelayed: { method: 'POST', path: '/topics/{topic}/delayed/fire', verb: 'fire' },
+  listSchedules: { method: 'GET', path: '/schedules', verb: 'schedule-list' },
+  pauseSchedule: {
+    method: 'POST',
+    path: '/topics/{topic}/schedules/pause',
+    verb: 'schedule-pause',
+  },
+  resumeSchedule: {
+    method: 'POST',
+    path: '/topics/{topic}/schedules/resume',
+    verb: 'schedule-resume',
+  },
 
   receive: { method: 'POST', path: '/groups/{group}/topics/{topic}/receive', verb: 'receive' },
   acknowledge: { method: 'POST', path: '/leases/{lease}/ack', verb: 'ack' },

@@ -29,6 +29,7 @@ import {
   heldLevel,
   scheduleUsersLevel,
   sendLevel,
+  timerControlLevel,
   timersLevel,
   zonesLevel,
 } from './feature-levels.ts'
@@ -110,6 +111,23 @@ function selects(
   }
 }
 
+function reschedules(
+  meaning: string,
+  retry: 'safe' | 'unsafe',
+): Operation<sends.RescheduleRequest, ValueOf<typeof sends.rescheduleReply>> {
+  return {
+    meaning,
+    names: ['topic'],
+    request: sends.rescheduleRequest,
+    reply: sends.rescheduleReply,
+    needs: ({ topic }) => [onTopic('decide', topic)],
+    changes: ({ topic, body }) => `topic ${topic}, timer ${JSON.stringify(body.timer ?? body.id)}`,
+    level: timerControlLevel,
+    retry,
+    servedBy: 'forward',
+  }
+}
+
 function changesGroup(meaning: string): Operation<undefined, groups.GroupReply> {
   return {
     meaning,
@@ -183,6 +201,12 @@ export const operations = {
     retry: 'safe',
     servedBy: 'all',
   }),
+  'schedule-pause': reschedules('Stops the ticks of a schedule.', 'safe'),
+  'schedule-resume': reschedules('Lets a paused schedule tick again from now on.', 'safe'),
+  fire: reschedules(
+    'Delivers a delayed record or a timer now, or makes a schedule write an additional tick.',
+    'unsafe',
+  ),
   read: operation({
     meaning: 'Returns records as JSON, by offset, time or key.',
     names: ['topic'],

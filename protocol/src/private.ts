@@ -88,6 +88,7 @@ export {
   keptMarksLevel,
   reducedTopicsLevel,
   sendLevel,
+  timerControlLevel,
   timersLevel,
   zonesLevel,
 } from './feature-levels.ts'
@@ -208,6 +209,7 @@ export {
   idempotencyHashes,
   idempotencyKeyHash,
   partitionForIdempotency,
+  pausedDueMs,
   relativeDelay,
   type SendTerms,
   sizeOf,

@@ -124,6 +124,14 @@ export const cancelRequest = closed(
  */
 export const cancelReply = inline({ cancelled: flag, id: optional(text) }, 'CancelReply')
 
+/** Names a delayed record, a timer or a schedule. A request has exactly one of `id` and `timer`. */
+export const rescheduleRequest = closed(
+  inline({ id: optional(delayedId), timer: optional(timerName) }, 'RescheduleRequest'),
+)
+export type RescheduleRequest = ValueOf<typeof rescheduleRequest>
+/** `found` is false if the topic has no such record or schedule, in which case nothing has changed. */
+export const rescheduleReply = inline({ found: flag }, 'RescheduleReply')
+
 const delayedRequestFields = {
   /** Returns only the record with this id. */
   id: optional(delayedId),
@@ -145,6 +153,8 @@ export const scheduleFields = {
   ttlMs: optional(count),
   /** The scheduled time of the latest tick. It is absent before the first tick. */
   lastTickMs: optional(number),
+  /** Set while the schedule is paused. */
+  paused: optional(oneOf(true)),
   /** The user who set the schedule. It is absent if that is unknown, or if the caller lacks the role `monitor`. */
   setBy: optional(text),
 }
@@ -153,7 +163,7 @@ const delayedRecordFields = {
   /** The id that `cancel` takes. */
   id: text,
   ...place,
-  /** The time at which the record is due. */
+  /** The time at which the record is due. For a paused schedule, it is in the year 9999. */
   deliverAtMs: number,
   /** The name of the timer or schedule. It is absent for a delayed record without a name. */
   timer: optional(text),
@@ -200,7 +210,8 @@ const listedScheduleFields = {
   ...place,
   /** The schedule's name. */
   timer: text,
-  nextTickMs: number,
+  /** It is absent while the schedule is paused. */
+  nextTickMs: optional(number),
   ...scheduleFields,
 }
 /** A schedule without its value and headers. */

@@ -22,6 +22,9 @@ export interface SendTerms extends Omit<BundledRecord, 'batch'> {
  */
 export const delayedBundleBytesMax: number = 32 * 1024
 
+/** The due time of a paused schedule. It is the last day of the year 9999, which the dates of most languages can hold. */
+export const pausedDueMs: number = 253_402_214_400_000
+
 /** Converts the option `name` to milliseconds, or throws QUORATE_INVALID_ARGUMENT. */
 export type ToMs<Duration> = (name: string, duration: Duration) => number
 

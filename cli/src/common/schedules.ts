@@ -31,7 +31,7 @@ export function scheduleRow(schedule: ListedSchedule): OutputRow {
     timer: printable(timer),
     schedule: scheduleText(schedule),
     lastTick: lastTickMs === undefined ? undefined : timeText(lastTickMs),
-    nextTick: timeText(nextTickMs),
+    nextTick: nextTickMs === undefined ? 'paused' : timeText(nextTickMs),
     setBy,
     id,
   }

@@ -42,6 +42,7 @@ import { cancelModule } from './records/cancel.ts'
 import { delayedModule } from './records/delayed.ts'
 import { produceModule } from './records/produce.ts'
 import { readModule } from './records/read.ts'
+import { rescheduleModule } from './records/reschedule.ts'
 import { scheduleListModule } from './records/schedule-list.ts'
 import { sendModule } from './records/send.ts'
 import { writeModule } from './records/write.ts'
@@ -102,6 +103,7 @@ const modules = [
   cancelModule,
   delayedModule,
   scheduleListModule,
+  rescheduleModule,
   sendModule,
 ] as const
 

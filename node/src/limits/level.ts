@@ -32,6 +32,8 @@ import { firstLevel } from '@quorate/protocol/private'
  *   resets that keep marks. The metadata has the time of the last backup, with the command `set-backup-time`, and
  *   the number of replicas that a topic had before a restore. Requests between nodes list schedules, filter dead
  *   letters by `errorLine`, and ask for a longer pause at the cut of a backup.
+ *   Pausing and firing add the change `reschedule` to compound entries, rows to the section of schedules, and a request
+ *   between nodes. A timer that a transaction holds with the due time `cancellingDueMs` is a cancellation.
  *   For Kafka clients, the metadata stores broker ids, Kafka addresses (`set-kafka-address`) and the `protocol` of
  *   groups (`register-kafka-group`, `unregister-kafka-group`). The topic `$kafka` stores generations and committed
  *   offsets, in compound entries and in a section of its state. Log-start entries and a section of the partition state

@@ -190,6 +190,9 @@ const table: Record<SubjectVerb, Cases> = {
     asks(['produce|manage orders'], 'cancel.orders', { timer: 'cart' }),
     asks(['produce|manage orders'], 'cancel.orders', { timer: 'report', dryRun: true }),
   ],
+  fire: [asks(['produce|manage orders'], 'fire.orders', { timer: 'none' })],
+  'schedule-pause': [asks(['produce|manage orders'], 'schedule-pause.orders', { timer: 'none' })],
+  'schedule-resume': [asks(['produce|manage orders'], 'schedule-resume.orders', { timer: 'none' })],
   'schedule-list': [
     asks([], 'schedule-list'),
     asks(['describe orders'], 'schedule-list', { topic: 'orders' }),

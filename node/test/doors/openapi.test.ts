@@ -10,7 +10,6 @@ const forTheLibrary = 'It is a step of the client library, which talks to each l
 const forTheBackupCommand = 'Only `quorate backup create` can turn the replies into a backup.'
 const needsThePlan = 'The command that uses it also needs the cluster plan or a data directory.'
 const withoutRoute: { readonly [Each in Verb]?: string } = {
-  'schedule-list': 'only the command line lists the schedules of all topics',
   produce: '`send` does the same, and more.',
   next: '`receive` does the same, and more.',
   offsets: '`describe` has the first and last offsets, and `read` seeks by time.',

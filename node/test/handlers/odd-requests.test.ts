@@ -121,15 +121,22 @@ const orderBy = each('orderBy must be "key", "partition" or "none"', 'Key', null
 
 const id = each('id must be 32 hexadecimal digits', undefined, 7, '7f3a', 'A'.repeat(32))
 
+const idOrTimer: Record<'id' | 'timer', ReturnType<typeof each>> = {
+  id: [
+    ...each('id must be', 7, ''),
+    [undefined, 'exactly one of id and timer'],
+    ['orders/3/17', 'the id of a message'],
+    ['other/0/h1-1', 'belongs to topic other'],
+  ],
+  timer: [...each('timer must be', 7, '', 'a'.repeat(257)), ['a', 'exactly one of id and timer']],
+}
+
 const table: Table = {
+  fire: idOrTimer,
+  'schedule-pause': idOrTimer,
+  'schedule-resume': idOrTimer,
   cancel: {
-    id: [
-      ...each('id must be', 7, ''),
-      [undefined, 'exactly one of id and timer'],
-      ['orders/3/17', 'the id of a message'],
-      ['other/0/h1-1', 'belongs to topic other'],
-    ],
-    timer: [...each('timer must be', 7, '', 'a'.repeat(257)), ['a', 'exactly one of id and timer']],
+    ...idOrTimer,
     dryRun: [
       ['true', 'dryRun must be'],
       [true, 'dryRun only together with timer'],
@@ -333,6 +340,9 @@ const table: Table = {
 const usual: { readonly [Each in keyof JsonRequests]: JsonRequests[Each] } = {
   route: {},
   cancel: { id: 'orders/0/h1-1' },
+  fire: { id: 'orders/0/h1-1' },
+  'schedule-pause': { id: 'orders/0/h1-1' },
+  'schedule-resume': { id: 'orders/0/h1-1' },
   delayed: {},
   'schedule-list': {},
   'txn-list': {},

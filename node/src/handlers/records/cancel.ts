@@ -4,7 +4,7 @@
 // itself.
 
 import { QuorateError, type TransactResult } from '@quorate/protocol'
-import { delayedId, invalid, shown, timerName } from '@quorate/protocol/private'
+import { delayedId, invalid, timerName } from '@quorate/protocol/private'
 import type { ApiRequest, CallResult } from '../../api/request.ts'
 import { type Deadline, deadlineIn, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
@@ -15,7 +15,7 @@ import { callPeer } from '../common/peer-calls.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 import { type TransactContext, transactAt } from '../transactions/transact.ts'
 import { resolveDelayedId } from './delayed-id.ts'
-import { findTimerMethod, placeOfTimer, type TimerState } from './find-timer.ts'
+import { findTimerMethod, placeOfTimer, type TimerState, undecidedTimer } from './find-timer.ts'
 import { retryMs, unanswered, unreached } from './retries.ts'
 
 type Context = TransactContext
@@ -70,10 +70,7 @@ function* cancelTimer(
   } while (yield* deadline.backOff(retryMs))
   if ('error' in outcome)
     throw new QuorateError('QUORATE_NO_LEADER', `${topic.name}/${partition}`, notApplied)
-  if (outcome.value.state === 'undecided') {
-    const detail = `a transaction that sets timer ${shown(timer)} of ${topic.name} is not decided yet; see: quorate txn ls`
-    throw new QuorateError('QUORATE_TIMEOUT', detail, notApplied)
-  }
+  if (outcome.value.state === 'undecided') throw undecidedTimer(topic.name, timer)
   if (outcome.value.state !== 'pending') return { cancelled: outcome.value.state === 'cancelled' }
   const { number } = outcome.value
   if (!request.body.dryRun) return yield* cancelRecord(context, cancellation, { partition, number })

@@ -66,6 +66,7 @@ export interface Candidate {
   readonly place: BatchPlace
   readonly isNamed: boolean
   readonly schedule: Schedule | undefined
+  readonly isPaused: boolean
   readonly setBy: string | undefined
 }
 
@@ -139,6 +140,7 @@ function firstDue(led: ReadonlyMap<number, LedHolds>, search: Search): Candidate
           place,
           isNamed: names.isNamed(number),
           schedule: recurring.get(number),
+          isPaused: recurring.isPaused(number),
           setBy: search.showsUsers ? recurring.setterOf(number)?.user : undefined,
         })
       if (kept.length > 2 * limit) trim()
@@ -205,7 +207,7 @@ function rowsOf(
       partition,
       deliverAtMs,
       ...timer,
-      ...(candidate.schedule && { schedule: scheduleOf(candidate.schedule, candidate.setBy) }),
+      ...(candidate.schedule && { schedule: scheduleOf(candidate.schedule, candidate) }),
       ...contentOf(stored),
     }
     pageBytes += jsonBytes({ rank, record })
@@ -234,13 +236,14 @@ export function timerOf(record: DecodedRecord | undefined): Pick<DelayedRecord, 
 
 export function scheduleOf(
   { recurrence, lastTickMs }: Schedule,
-  setBy: string | undefined,
+  { isPaused, setBy }: Pick<Candidate, 'isPaused' | 'setBy'>,
 ): NonNullable<DelayedRecord['schedule']> {
   const { ttlMs, ...when } = recurrence
   return {
     ...when,
     ...(ttlMs !== undefined && { ttlMs }),
     ...(lastTickMs > 0 && { lastTickMs }),
+    ...(isPaused && { paused: true }),
     ...(setBy !== undefined && { setBy }),
   }
 }

@@ -2,7 +2,7 @@
 // after it has committed a log entry, so the answer includes every timer whose send was acknowledged before.
 
 import { partitionForKey, QuorateError, type TransactResult } from '@quorate/protocol'
-import { s, timerHash, timerKey, type ValueOf } from '@quorate/protocol/private'
+import { s, shown, timerHash, timerKey, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { firstPartitionCount } from '../../metadata/state.ts'
@@ -26,6 +26,12 @@ export type TimerState = ValueOf<typeof stateSchema>
 export function placeOfTimer(topic: TopicMetadata, name: string): TimerPlace {
   const partition = partitionForKey(timerKey(name, {}), firstPartitionCount(topic))
   return { topicId: topic.id, partition, hash: timerHash(name) }
+}
+
+/** Returns the error for a request that has waited in vain for a transaction that holds the timer's name. */
+export function undecidedTimer(topic: string, timer: string | undefined): QuorateError {
+  const detail = `a transaction that sets or cancels timer ${shown(timer)} of ${topic} is not decided yet; see: quorate txn ls`
+  return new QuorateError('QUORATE_TIMEOUT', detail, { outcome: 'not-applied' })
 }
 
 export const findTimerMethod: PeerMethod<TimerPlace, TimerState, Needs<'held'>> = {

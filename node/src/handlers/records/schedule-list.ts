@@ -42,7 +42,7 @@ const foundSchema = s.inline({
 type Search = ValueOf<typeof searchSchema>
 type Found = ValueOf<typeof foundSchema>
 
-interface Match extends Pick<Candidate, 'held' | 'place' | 'setBy'> {
+interface Match extends Pick<Candidate, 'held' | 'place' | 'isPaused' | 'setBy'> {
   readonly rank: [topicId: number, partition: number, number: number]
   readonly topic: string
   readonly schedule: Schedule
@@ -85,13 +85,17 @@ function* searchHere(context: Context, search: Search): Task<Found> {
   const chosen = readable(matches.slice(0, rowsMax))
   const batches = yield* read(chosen, 'a schedule')
   const all = chosen.map((match, at) => {
-    const { rank, topic, nextTickMs } = match
+    const { rank, topic, nextTickMs, isPaused } = match
     const [, partition, number] = rank
     const topicId = context.cluster.topicIds.toClient(rank[0])
     const id = delayedId({ topic, topicId, partition, number })
     const { timer = '' } = timerOf(decodedOf(batches[at]!))
-    const details = scheduleOf(match.schedule, search.showsUsers ? match.setBy : undefined)
-    return { rank, schedule: { id, topic, partition, timer, nextTickMs, ...details } }
+    const setBy = search.showsUsers ? match.setBy : undefined
+    const details = {
+      ...(!isPaused && { nextTickMs }),
+      ...scheduleOf(match.schedule, { isPaused, setBy }),
+    }
+    return { rank, schedule: { id, topic, partition, timer, ...details } }
   })
   const rows = firstWithin(all)
   return { led, rows, isCut: rows.length < matches.length }
@@ -116,7 +120,17 @@ function firstMatches(context: Context, search: Search): { led: string[]; matche
         const setBy = machine.part(schedules).setterOf(schedule.number)?.user
         if (byRank({ rank }, start) <= 0 || setBy !== (search.setBy ?? setBy)) continue
         const place = required(machine.part(delays).get(schedule.number), 'a schedule has a record')
-        matches.push({ rank, topic, held, place, schedule, setBy, nextTickMs: place.dueMs })
+        const isPaused = machine.part(schedules).isPaused(schedule.number)
+        matches.push({
+          rank,
+          topic,
+          held,
+          place,
+          schedule,
+          isPaused,
+          setBy,
+          nextTickMs: place.dueMs,
+        })
       }
     }
   }

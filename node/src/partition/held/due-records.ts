@@ -2,6 +2,7 @@
 // in parts/delays.ts, so no record depends on a timer of the previous leader. A schedule that is
 // due goes to ticks.ts instead, and returns with the time of its next tick.
 
+import type { TransactResult } from '@quorate/protocol'
 import { required } from '../../observe/invariants.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import type { LeaderContext } from '../leader/leader-service.ts'
@@ -9,6 +10,8 @@ import { type Delays, delays } from '../parts/delays.ts'
 import { schedules } from '../parts/schedules.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 import { backgroundBatches, CopyQueue, roundBatches } from './copy-queue.ts'
+import type { Reschedule } from './node-holds.ts'
+import { judgeReschedule } from './reschedule-rules.ts'
 import { Ticks } from './ticks.ts'
 
 /**
@@ -24,6 +27,8 @@ const doubtedMs = 250
  * scattered, so that each round has to read the whole log.
  */
 const backlogBatches = 32 * roundBatches
+/** How many changes of due times may be uncommitted. The number is small because each of them searches the heap. */
+const rescheduledMax = 64
 
 export class DueRecords {
   readonly #leadership: LeaderContext
@@ -34,6 +39,10 @@ export class DueRecords {
   #heap = new DueHeap()
   /** The first record number that has not been added to the heap, or 0 before the first tick. */
   #nextNumber = 0
+  /** The records whose due times the entry at `index` changes. The heap follows when that entry is applied. */
+  readonly #rescheduled: { readonly index: number; readonly number: number }[] = []
+  /** The record that each operation has fired, with the due time that it gave that record. */
+  readonly #fired = new WeakMap<Reschedule, { readonly number: number; readonly dueMs: number }>()
 
   constructor(leadership: LeaderContext, backlogged: Set<LeaderContext>, event: TellEvent) {
     this.#backlogged = backlogged
@@ -59,6 +68,26 @@ export class DueRecords {
     return false
   }
 
+  reschedule(operation: Reschedule, draft: CompoundDraft): TransactResult {
+    if (this.#rescheduled.length >= rescheduledMax) {
+      const detail = `a partition fires, pauses or resumes at most ${rescheduledMax} timers at a time`
+      return { error: 'QUORATE_OVERLOADED', detail }
+    }
+    return judgeReschedule(operation, draft, this.#leadership.clusterTimeMs(), (number, dueMs) => {
+      this.#rescheduled.push({ index: draft.index, number })
+      if (operation.action === 'fire') this.#fired.set(operation, { number, dueMs })
+    })
+  }
+
+  /** Returns whether the record or tick that this operation has fired is not readable yet. Its entry must be applied. */
+  isFiring(operation: Reschedule): boolean {
+    const fired = this.#fired.get(operation)
+    return (
+      fired !== undefined &&
+      this.#leadership.machine.part(delays).get(fired.number)?.dueMs === fired.dueMs
+    )
+  }
+
   /** Implements `LedHolds.visitDelayed`. Due records that wait for their release have already left the heap. */
   visit(visit: (number: number, dueMs: number) => boolean): void {
     const table = this.#leadership.machine.part(delays)
@@ -82,8 +111,14 @@ export class DueRecords {
       const record = table.get(this.#nextNumber)
       if (record !== undefined) this.#heap.add(record.number, record.dueMs)
     }
+    const { machine, admission } = this.#leadership
+    while (this.#rescheduled.length > 0 && this.#rescheduled[0]!.index <= machine.applied.index) {
+      const record = table.get(this.#rescheduled.shift()!.number)
+      if (record !== undefined) this.#heap.move(record.number, record.dueMs)
+    }
     for (const number of this.#ticks.takeFinished()) {
-      const record = table.get(number)
+      // Use the end of the log, or a schedule whose pause is uncommitted would fall due again and again.
+      const record = (admission?.part(delays) ?? table).get(number)
       if (record !== undefined) this.#heap.add(number, record.dueMs)
     }
   }
@@ -123,6 +158,16 @@ export class DueHeap {
       at = this.#fill(at, (at - 1) >> 1)
     this.#numbers[at] = number
     this.#dueMs[at] = dueMs
+  }
+
+  /** Gives a record another due time, if it is in the heap. Finding it takes linear time. */
+  move(number: number, dueMs: number): void {
+    let at = this.#numbers.indexOf(number)
+    if (at === -1) return
+    // Its ancestors move down by one level, which overwrites the record and leaves a spare element at the root.
+    while (at > 0) at = this.#fill(at, (at - 1) >> 1)
+    this.takeFirst()
+    this.add(number, dueMs)
   }
 
   /** Removes the earliest record and returns its number. The heap must not be empty. */

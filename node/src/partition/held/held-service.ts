@@ -233,6 +233,7 @@ export class HeldService implements LeaderService, LedHolds {
     const { machine, clock } = this.leadership
     const applied = machine.part(holds)
     const nextMs = this.#queue.answer(machine.applied.index, clock.monotonicMs(), (operation) => {
+      if (operation.kind === 'reschedule') return this.#due.isFiring(operation)
       if (operation.kind === 'commit' || operation.kind === 'ask')
         return this.#notifier.has(operation.id)
       return (
@@ -293,6 +294,7 @@ export class HeldService implements LeaderService, LedHolds {
     if (operation.kind === 'close') return judgeClose(draft)
     if (operation.kind === 'cancel') return judgeCancel(operation.number, draft)
     if (operation.kind === 'find-timer') return judgeFindTimer(operation, draft)
+    if (operation.kind === 'reschedule') return this.#due.reschedule(operation, draft)
     const before = this.hold(operation.id)
     // Ignore a native release of a Kafka transaction. A client can cause one by committing this id at any partition,
     // and an error would make that partition retry forever.

@@ -37,6 +37,18 @@ export interface FindTimer {
   readonly found: (number: number) => void
 }
 
+/**
+ * Pauses or resumes a schedule, or fires a delayed record or a schedule. The verdict is `committed` if that is done, and
+ * `unknown` if there is no such record. `releasing` means that a fired record is not readable yet. `open` means that
+ * nothing has changed, because a transaction may still set or cancel the name.
+ */
+export interface Reschedule {
+  readonly kind: 'reschedule'
+  readonly action: 'pause' | 'resume' | 'fire'
+  /** The number of the delayed record, or the hash of its name. */
+  readonly target: number | string
+}
+
 /** An operation whose topic ids are the cluster's internal ones and whose batch is validated. */
 export type HeldOperation =
   | Exclude<TransactOperation, CommitOperation | { kind: 'check-delay' }>
@@ -56,6 +68,7 @@ export type HeldOperation =
    */
   | { readonly kind: 'check'; readonly id: string; readonly checks: Checks }
   | FindTimer
+  | Reschedule
 
 /** Called once, with one result for each operation. */
 export type Transacted = (results: readonly TransactResult[]) => void

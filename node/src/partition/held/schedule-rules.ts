@@ -1,7 +1,7 @@
 // Decides at a leader what setting a schedule does. An identical definition changes nothing, and any other replaces the
 // timer or schedule of that name. ticks.ts writes the ticks.
 import type { Bundle, Chunks, ErrorCode, Receipt } from '@quorate/protocol'
-import { type Recurrence, schedulesMax, timerHash } from '@quorate/protocol/private'
+import { pausedDueMs, type Recurrence, schedulesMax, timerHash } from '@quorate/protocol/private'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { required } from '../../observe/invariants.ts'
 import { delays } from '../parts/delays.ts'
@@ -53,12 +53,15 @@ export function admitSchedule(
   // The ticks of a name must increase even across a change of its definition, and even if the clock has gone back.
   const lastTickMs = old?.lastTickMs ?? 0
   const throughMs = Math.max(nowMs, lastTickMs)
-  const dueMs = nextTickMs(recurrence, throughMs)
+  // A deployment that changes the definition must not undo an operator's pause.
+  const isPaused = old !== undefined && draft.part(schedules).isPaused(old.number)
+  const dueMs = isPaused ? pausedDueMs : nextTickMs(recurrence, throughMs)
   const number = addDelayed(draft, { batch, dueMs, hash })
   draft.add({
     kind: 'schedule',
     schedule: { number, definition, lastTickMs, throughMs, recurrence },
   })
+  if (isPaused) draft.add({ kind: 'reschedule', number, dueMs, isPaused })
   recordSetter(number)
   author?.proposed({ action: 'set', number, timer })
   return { error: undefined, duplicate: false, offset: -1, number, dueMs }

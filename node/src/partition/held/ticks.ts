@@ -6,6 +6,7 @@
 // cluster is degraded. They are then overdue, as after an outage.
 
 import type { Chunks, RecordInput } from '@quorate/protocol'
+import { pausedDueMs } from '@quorate/protocol/private'
 import { required } from '../../observe/invariants.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import type { LeaderContext } from '../leader/leader-service.ts'
@@ -38,6 +39,7 @@ interface Turn {
   readonly template: RecordInput
   readonly dueMs: number
   readonly nowMs: number
+  readonly isPaused: boolean
   readonly searches: Searches<DueTicks>
   /** The result of the searches. Each tick is removed from it when it is written. */
   due?: DueTicks
@@ -168,6 +170,7 @@ export class Ticks {
       this.#pausedUntilMs = this.#leadership.clock.monotonicMs() + retryMs
       return true
     }
+    if (loaded.turn !== undefined && isOutdated(loaded.turn, number, draft)) delete loaded.turn
     loaded.turn ??= this.#beginTurn(schedule, batch, draft)
     const { template, due } = loaded.turn
     if (due === undefined) return !this.#search(number, loaded.turn, draft, proposal)
@@ -187,7 +190,11 @@ export class Ticks {
     const { dueMs } = required(draft.part(delays).get(number), 'a schedule has a delayed record')
     // If the clock has gone back since the schedule was added, no tick is due.
     const nowMs = this.#leadership.earliestTimeMs()
-    return { template, dueMs, nowMs, searches: dueTicks(recurrence, dueMs, nowMs) }
+    const isPaused = draft.part(schedules).isPaused(number)
+    const turn = { template, dueMs, nowMs, isPaused, searches: dueTicks(recurrence, dueMs, nowMs) }
+    if (!isPaused || dueMs > nowMs) return turn
+    // A paused schedule is due only if it was fired, and then it writes just that tick.
+    return { ...turn, due: { skipped: 0, ticks: [dueMs], nextMs: pausedDueMs } }
   }
 
   /**
@@ -222,6 +229,14 @@ export class Ticks {
     })
     return true
   }
+}
+
+/** Returns whether the schedule has been paused, resumed or fired since the turn began. The turn must be unfinished. */
+function isOutdated({ due, dueMs, isPaused }: Turn, number: number, draft: CompoundDraft): boolean {
+  return (
+    draft.part(delays).get(number)?.dueMs !== (due?.ticks[0] ?? dueMs) ||
+    draft.part(schedules).isPaused(number) !== isPaused
+  )
 }
 
 function nameOf({ template }: Turn): string {

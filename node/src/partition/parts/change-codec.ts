@@ -21,6 +21,7 @@
 //          | 30 transactional-id-change                                           ; kafka-transaction-change.ts
 //          | 31 id partition offset:uint64 batch | 32 id partition                ; kafka-hold, kafka-empty
 //          | 33 keep                                                              ; keep (keep-change.ts)
+//          | 34 number:uint64 due:uint64 paused:uint8                             ; reschedule
 //   name   = 0:uint8 number:uint64 | 1:uint8 id part:uint8 | 2:uint8 id part:uint32
 //   batch  = length:uint32 crc:uint32 records:uint32
 //   place  = index:uint64 position:uint32 length:uint32 crc:uint32
@@ -99,6 +100,7 @@ const kinds = [
   'kafka-hold',
   'kafka-empty',
   'keep',
+  'reschedule',
 ] as const
 
 export function changeBatch(bytes: Chunks): ChangeBatch {
@@ -116,6 +118,10 @@ export function writeChange(fields: FieldWriter, change: HeldChange): void {
   else if (change.kind === 'delay' || change.kind === 'cancel' || change.kind === 'replace') {
     fields.uint64(change.number)
     if (change.kind === 'delay') fields.uint64(change.dueMs)
+  } else if (change.kind === 'reschedule') {
+    fields.uint64(change.number)
+    fields.uint64(change.dueMs)
+    fields.uint8(change.isPaused ? 1 : 0)
   } else if (change.kind === 'timer') {
     fields.uint64(change.number)
     fields.hex128(change.hash)
@@ -292,6 +298,7 @@ function readChange(fields: FieldReader, readable: ChunkCursor, held: ChunkCurso
     case 'close':
       return { kind }
     case 'schedule':
+    case 'reschedule':
     case 'set-by':
     case 'tick':
     case 'skip':
@@ -320,11 +327,12 @@ function readDue(fields: FieldReader): { number: number; dueMs: number } {
 }
 
 function readOfSchedule(
-  kind: 'schedule' | 'set-by' | 'tick' | 'skip',
+  kind: 'schedule' | 'reschedule' | 'set-by' | 'tick' | 'skip',
   fields: FieldReader,
   readable: ChunkCursor,
 ): HeldChange {
   if (kind === 'schedule') return { kind, schedule: readSchedule(fields) }
+  if (kind === 'reschedule') return { kind, ...readDue(fields), isPaused: fields.uint8() !== 0 }
   if (kind === 'set-by') return { kind, ...readSetter(fields) }
   const step = { number: fields.uint64(), throughMs: fields.uint64(), nextMs: fields.uint64() }
   return kind === 'skip' ? { kind, ...step } : { kind, ...step, batch: readBatch(fields, readable) }

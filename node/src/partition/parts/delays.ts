@@ -218,6 +218,11 @@ export class Delays extends TabledPart<'lastNumber' | 'size' | 'heldBytes'> {
     } else if (change.kind === 'timer') {
       if (this.get(change.number) === undefined)
         return `name for delayed record ${change.number}, which is not held`
+    } else if (change.kind === 'reschedule') {
+      const record = this.get(change.number)
+      if (record === undefined)
+        return `reschedule of delayed record ${change.number}, which is not held`
+      this.#put(record.number, change.dueMs, record)
     } else if (change.kind === 'tick' || change.kind === 'skip') {
       const record = this.get(change.number)
       if (record === undefined || change.throughMs < record.dueMs)

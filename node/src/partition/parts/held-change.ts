@@ -101,6 +101,13 @@ export type HeldChange =
   | { readonly kind: 'schedule'; readonly schedule: Schedule }
   /** Records who set a schedule. It needs `scheduleUsersLevel`. */
   | ({ readonly kind: 'set-by' } & ScheduleSetter)
+  /** Gives a delayed record another due time, and says whether it is a paused schedule. It needs `timerControlLevel`. */
+  | {
+      readonly kind: 'reschedule'
+      readonly number: number
+      readonly dueMs: number
+      readonly isPaused: boolean
+    }
   /** Appends the readable record of the tick that was scheduled for `throughMs`. */
   | ({ readonly kind: 'tick'; readonly batch: ChangeBatch } & ScheduleStep)
   /** Skips the overdue ticks before `nextMs` without writing them. */

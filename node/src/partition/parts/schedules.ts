@@ -5,6 +5,7 @@
 //
 //   schedule = number:uint64 definition:16 last-tick:uint64 through:uint64 recurrence   ; see change-codec.ts
 //   setter   = number:uint64 name:string user:string
+//   paused   = number:uint64
 
 import { cronLengthMax, timeZoneLengthMax } from '@quorate/protocol/private'
 import { EntryType } from '../../storage/log/log-entry.ts'
@@ -45,10 +46,18 @@ const setterFormat: RowFormat<number, ScheduleSetter> = {
   },
 }
 
+const pausedFormat: RowFormat<number, true> = {
+  bytesOf: () => 8,
+  write: (fields, number) => fields.uint64(number),
+  read: (fields) => [fields.uint64(), true],
+}
+
 export class Schedules extends TabledPart {
   readonly #rows = this.table(scheduleFormat)
   /** Invariant: every key is also a key of `#rows`. */
   readonly #setters = this.table(setterFormat)
+  /** Invariant: every key is also a key of `#rows`. */
+  readonly #paused = this.table(pausedFormat)
 
   constructor(below?: Schedules) {
     super({}, below)
@@ -72,6 +81,11 @@ export class Schedules extends TabledPart {
     return this.#setters.get(number)
   }
 
+  /** A paused schedule is due at `pausedDueMs`, unless it has been fired and has not written that tick yet. */
+  isPaused(number: number): boolean {
+    return this.#paused.get(number) !== undefined
+  }
+
   all(): Iterable<Schedule> {
     return this.#rows.values()
   }
@@ -85,6 +99,14 @@ export class Schedules extends TabledPart {
       const { number, timer, user } = change
       if (this.get(number) === undefined) return `set-by of ${number}, which is not a schedule`
       this.#setters.set(number, { number, timer, user })
+    } else if (change.kind === 'reschedule') {
+      const { number, dueMs, isPaused } = change
+      const schedule = this.get(number)
+      if (schedule === undefined)
+        return isPaused ? `pause of ${number}, which is not a schedule` : undefined
+      if (dueMs <= schedule.throughMs) return `reschedule of schedule ${number} goes back in time`
+      if (isPaused) this.#paused.set(number, true)
+      else if (this.isPaused(number)) this.#paused.delete(number)
     } else if (change.kind === 'tick' || change.kind === 'skip') {
       const { number, throughMs, nextMs } = change
       const schedule = this.get(number)
@@ -96,6 +118,7 @@ export class Schedules extends TabledPart {
     } else if (change.kind === 'cancel' || change.kind === 'replace') {
       if (this.get(change.number) !== undefined) this.#rows.delete(change.number)
       if (this.setterOf(change.number) !== undefined) this.#setters.delete(change.number)
+      if (this.isPaused(change.number)) this.#paused.delete(change.number)
     } else if (change.kind === 'release' && change.id === '' && this.get(change.number)) {
       return `release of schedule ${change.number}`
     }

@@ -1,0 +1,62 @@
+// Decides what pausing or resuming a schedule does, and what firing a timer or a schedule does. Each of these only
+// changes a due time, so the usual code releases the record or writes the tick. This file does no IO.
+
+import type { TransactResult } from '@quorate/protocol'
+import { pausedDueMs } from '@quorate/protocol/private'
+import { delays } from '../parts/delays.ts'
+import type { Schedule } from '../parts/held-change.ts'
+import { heldDelays } from '../parts/held-delays.ts'
+import { schedules } from '../parts/schedules.ts'
+import { timers } from '../parts/timers.ts'
+import { isValidRecurrence, nextTickMs } from '../schedules/tick-times.ts'
+import type { CompoundDraft } from './compound-draft.ts'
+import type { Reschedule } from './node-holds.ts'
+import type { HoldRefusal } from './transaction-rules.ts'
+
+/** A schedule cannot be fired if its last tick lies further ahead than this, because its ticks only move forward. */
+const aheadMsMax = 5000
+
+/**
+ * Decides the operation, whose type explains the verdicts. `nowMs` is cluster time. `changed` is called if the
+ * operation has added a change to the draft.
+ */
+export function judgeReschedule(
+  { action, target }: Reschedule,
+  draft: CompoundDraft,
+  nowMs: number,
+  changed: (number: number, dueMs: number) => void,
+): TransactResult {
+  if (typeof target === 'string' && draft.part(heldDelays).holdsName(target)) return 'open'
+  const number = typeof target === 'string' ? draft.part(timers).numberOf(target) : target
+  const record = number === undefined ? undefined : draft.part(delays).get(number)
+  if (number === undefined || record === undefined) return 'unknown'
+  const schedule = draft.part(schedules).get(number)
+  if (schedule === undefined && action !== 'fire') return 'unknown'
+  const wasPaused = draft.part(schedules).isPaused(number)
+  const isPaused = action === 'fire' ? wasPaused : action === 'pause'
+  if (action === 'fire' ? record.dueMs <= nowMs : isPaused === wasPaused) return 'committed'
+  const wanted = schedule === undefined ? nowMs : dueTimeAfter(action, schedule, nowMs)
+  if (typeof wanted !== 'number') return wanted
+  // A schedule that is resumed may still have to write the tick for which it was fired.
+  const dueMs = action === 'pause' ? wanted : Math.min(wanted, record.dueMs)
+  draft.add({ kind: 'reschedule', number, dueMs, isPaused })
+  changed(number, dueMs)
+  return 'committed'
+}
+
+function dueTimeAfter(
+  action: Reschedule['action'],
+  { recurrence, throughMs }: Schedule,
+  nowMs: number,
+): number | HoldRefusal {
+  if (action === 'pause') return pausedDueMs
+  if (!isValidRecurrence(recurrence, nowMs))
+    return refusal("the leader does not know the schedule's time zone; set it with another zone")
+  if (action === 'resume') return nextTickMs(recurrence, Math.max(nowMs, throughMs))
+  if (throughMs - nowMs <= aheadMsMax) return Math.max(nowMs, throughMs + 1)
+  return refusal("the schedule is ahead of the cluster's clock; cancel it and set it again")
+}
+
+function refusal(detail: string): HoldRefusal {
+  return { error: 'QUORATE_INVALID_REQUEST', detail }
+}
