@@ -292,7 +292,7 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_IDEMPOTENCY_MISMATCH: 'give each event its own idempotency key',
   QUORATE_IDEMPOTENCY_WINDOW_FULL:
     'send more slowly, or shorten the idempotency window: quorate topic alter --help',
-  QUORATE_DELAY_TOO_LONG: 'raise the retention: quorate topic alter --help',
+  QUORATE_DELAY_TOO_LONG: 'give a shorter --delay',
   QUORATE_HELD_FULL: 'try again later; to list the undecided transactions: quorate txn ls',
   QUORATE_TRANSACTION_ABORTED: 'none of its records were stored; run the transaction again',
   QUORATE_UNDECIDED: 'do not send it again; check whether it is still undecided: quorate txn ls',

@@ -87,7 +87,11 @@ export type {
 } from './consumer/group-options.ts'
 export type { ManualMessage, Message } from './consumer/message.ts'
 export type { MessageStream } from './consumer/message-stream.ts'
-export type { TransactionalSend, TransactionalSendOptions } from './producer/collector.ts'
+export {
+  cancelTimer,
+  type TransactionalSend,
+  type TransactionalSendOptions,
+} from './producer/collector.ts'
 export type { HalfMessage, HalfMessageOptions, HalfMessages } from './producer/half-messages.ts'
 export type { ProducerOptions } from './producer/producer.ts'
 export { Producer } from './producer/producer.ts'

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto'
 import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
-import { connect, type Duration, QuorateError } from '@quorate/client'
+import { cancelTimer, connect, type Duration, QuorateError } from '@quorate/client'
 import { z } from 'zod'
 import { servers } from '../stage/story.ts'
 import { query, store } from './database.ts'
@@ -31,19 +31,19 @@ function place(customer: string, key: string, input: z.infer<typeof cart>): Prom
 }
 
 /** Returns the order, which is either paid or was cancelled earlier, or undefined if it does not exist. */
-async function pay(customer: string, id: string): Promise<Order | undefined> {
-  const order = await producer.transaction(async (send, tx) => {
+function pay(customer: string, id: string): Promise<Order | undefined> {
+  return producer.transaction(async (send, tx) => {
     // The condition on the status makes this safe to repeat, and decides a race with the timeout.
     const update = `update shop_orders set status = 'paid'
       where id = $1 and customer = $2 and status = 'placed' returning *`
     const [paid] = await query<Order>(tx, update, [id, customer])
-    if (paid) send(orders, paid)
+    if (paid) {
+      send(orders, paid)
+      cancelTimer(send, timeouts, { timer: id })
+    }
     const select = 'select * from shop_orders where id = $1 and customer = $2'
     return paid ?? (await query<Order>(tx, select, [id, customer]))[0]
   })
-  // If the process dies before this line, the timer fires and its worker finds the order paid.
-  if (order) await producer.cancel(timeouts, { timer: id })
-  return order
 }
 
 async function route(request: IncomingMessage): Promise<[status: number, body: object]> {

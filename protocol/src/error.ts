@@ -237,12 +237,7 @@ const rows = {
     'not-applied',
     'the partition has reached its limit of idempotency keys',
   ],
-  QUORATE_DELAY_TOO_LONG: [
-    142,
-    'final',
-    'not-applied',
-    'the delay is longer than the topic keeps records',
-  ],
+  QUORATE_DELAY_TOO_LONG: [142, 'final', 'not-applied', 'the delay is too long'],
   QUORATE_HELD_FULL: [
     143,
     'retriable',

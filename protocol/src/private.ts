@@ -205,7 +205,9 @@ export {
   sent,
 } from './send-bodies.ts'
 export {
+  cancellingDueMs,
   delayedBundleBytesMax,
+  delayMsMax,
   idempotencyHashes,
   idempotencyKeyHash,
   partitionForIdempotency,

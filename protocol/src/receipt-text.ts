@@ -34,9 +34,8 @@ export function refusalText(
       const days = Math.ceil(Math.max(delayMs, retentionMs + 1) / dayMs)
       if ('afterMs' in delay && looksLikeTimestamp(delayMs))
         return `${timestampText('delay', delayMs)} Pass a duration such as '60s', or a Date.`
-      if (retentionMs < 0 || days > retentionDaysMax)
-        return 'a delay can be at most 10 years, even with the longest retention'
-      return `${lane.topic} keeps records for ${durationText(retentionMs)}; raise its retention: ${alter} --retention ${days}d`
+      if (retentionMs < 0 || days > retentionDaysMax) return 'a delay can be at most 10 years'
+      return `the leader runs an older version, which limits delays to the retention of ${durationText(retentionMs)}; upgrade the cluster, or raise the retention: ${alter} --retention ${days}d`
     }
     case 'QUORATE_IDEMPOTENCY_WINDOW_FULL': {
       const rate = Math.floor((1000 * keysMax) / idempotencyWindowMs)

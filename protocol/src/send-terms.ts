@@ -22,6 +22,15 @@ export interface SendTerms extends Omit<BundledRecord, 'batch'> {
  */
 export const delayedBundleBytesMax: number = 32 * 1024
 
+/** The longest delay. It is ten years including their leap days, so that the same date in ten years is allowed. */
+export const delayMsMax: number = 3653 * 86_400_000
+
+/**
+ * A timer that a transaction sends with this due time cancels the timer of its name at the commit, and is itself never
+ * delivered. No delay reaches this time, and nodes that do not know its meaning refuse it as too long.
+ */
+export const cancellingDueMs: number = Number.MAX_SAFE_INTEGER
+
 /** The due time of a paused schedule. It is the last day of the year 9999, which the dates of most languages can hold. */
 export const pausedDueMs: number = 253_402_214_400_000
 
@@ -37,7 +46,7 @@ export function ttlMsOf<Duration>(ttl: Duration, toMs: ToMs<Duration>): number {
 }
 
 export function relativeDelay<Duration>(delay: Duration, toMs: ToMs<Duration>): SendTerms['delay'] {
-  // A delay that does not fit into a request is clamped. It still exceeds the limit of every topic, so
+  // A delay that does not fit into a request is clamped. It still exceeds `delayMsMax`, so
   // the leader refuses it.
   if (Number.isFinite(delay) && Number(delay) > lastTimeMs) return { afterMs: lastTimeMs }
   return { afterMs: Math.min(toMs('delay', delay), lastTimeMs) }

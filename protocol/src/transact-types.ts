@@ -29,7 +29,7 @@ export interface HeldPart {
 
 /** The delay of a record in a transaction. */
 export interface PartDelay {
-  /** The due time, in cluster time. */
+  /** The due time in cluster time, or `cancellingDueMs` if the cluster has `timerControlLevel`. */
   readonly dueMs: number
   /** The name of the timer that the record sets, which is also the record's key. */
   readonly timer?: string | undefined

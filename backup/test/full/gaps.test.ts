@@ -14,6 +14,7 @@ import {
   type TransactOperation,
   transactionId,
 } from '@quorate/protocol'
+import { callOperation } from '@quorate/protocol/private'
 import { describe, expect, test } from 'vitest'
 import { hold } from '../../../node/test/partition/held-rig.ts'
 import { decadesMs, jobs, RestoredScene } from '../restored-scene.ts'
@@ -262,6 +263,18 @@ describe('held records', () => {
     await scene.client.producer().schedule(jobs, 't', { timer: 'tick', every: '1h' })
     await scene.restore(undefined, 3 * 3_600_000)
     expect(await scene.read()).toBe('ttt')
+  })
+
+  scenario('of a paused schedule and a far timer wait until they are fired', async (scene) => {
+    const ask = (verb: 'fire' | 'schedule-pause', timer: string) =>
+      callOperation(scene.client.admin, { verb, topic: jobs.name, body: { timer } }, {})
+    await scene.client.producer().schedule(jobs, 't', { timer: 'tick', every: '1h' })
+    await scene.client.producer().send(jobs, 'f', { timer: 'far', delay: '3000d' })
+    await ask('schedule-pause', 'tick')
+    await scene.restore(undefined, 30 * dayMs)
+    expect(await scene.read()).toBe('')
+    for (const timer of ['far', 'tick']) await ask('fire', timer)
+    expect(await scene.read()).toBe('ft')
   })
 
   scenario('with numbers of 16 digits are set, listed, cancelled and released', async (scene) => {

@@ -3,6 +3,7 @@
 // handler passed to `send`. After COMMIT, those records go to the cluster with the acknowledgement. If an
 // earlier attempt already saved the mark, the handler is skipped, and the records in that mark are sent.
 import { QuorateError, type Verdict } from '@quorate/protocol'
+import { cancellingDueMs } from '@quorate/protocol/private'
 import { invalid, shown } from '../common/arguments.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import type { ConsumerCore } from '../core/group/consumer-core.ts'
@@ -169,7 +170,8 @@ export class MarkedAttempt<Value> {
 
   async #checkDelays(share: PartitionShare, untilMs: number): Promise<void> {
     if (share.delayed.length === 0) return
-    const dueMs = Math.max(...share.delayed.map(({ delay }) => delay.dueMs))
+    const times = share.delayed.map(({ delay }) => delay.dueMs)
+    const dueMs = Math.max(0, ...times.filter((timeMs) => timeMs !== cancellingDueMs))
     const result = await new Promise<Verdict | QuorateError>((resolve) => {
       this.#marking.client.line.submit(share, { kind: 'check-delay', dueMs }, untilMs, resolve)
     })

@@ -3,11 +3,17 @@
 // even if the program catches the error. core/transact/ commits the records.
 import type { Clock } from '@quorate/actors'
 import { heldLimits, QuorateError } from '@quorate/protocol'
-import { sizeOf, sizeRefusal } from '@quorate/protocol/private'
+import {
+  cancellingDueMs,
+  sizeOf,
+  sizeRefusal,
+  timerKey,
+  timerName,
+} from '@quorate/protocol/private'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
-import { invalid, isGiven } from '../common/arguments.ts'
+import { invalid, isGiven, shown } from '../common/arguments.ts'
 import type { Duration } from '../common/duration.ts'
-import { checkOptions, type KnownOptions } from '../common/options.ts'
+import { checkOptions, type KnownOptions, refuseUnknown } from '../common/options.ts'
 import { isDelayed, type TransactionRecord } from '../core/transact/shares.ts'
 import { transactLimits } from '../core/transact/transact-limits.ts'
 import { checkOneTopic, checkValid, isLater, type Topic } from '../records/topic.ts'
@@ -33,8 +39,8 @@ export type TransactionalSendOptions = Pick<
 > & {
   /**
    * Hides the record from readers for this long after the end of the callback, or until this `Date` on the
-   * cluster's clock. The record is never delivered before the commit. The delay must not exceed the topic's
-   * retention, and a transaction can have up to 100 delayed records.
+   * cluster's clock. The record is never delivered before the commit. The delay can be up to 10
+   * years, and a transaction can have up to 100 delayed records.
    */
   readonly delay?: Duration | Date
   /**
@@ -55,6 +61,39 @@ const known: KnownOptions<TransactionalSendOptions> = {
   timer: 'exact',
 }
 const noOptions: TransactionalSendOptions = {}
+
+/**
+ * Marks the options of a `send` that `cancelTimer` makes, and holds its selector. Going through `send` lets the call
+ * pass any function that wraps it. The symbol is registered, because a program may load two copies of this library.
+ */
+const cancels: unique symbol = Symbol.for('quorate.cancelTimer')
+
+/**
+ * Cancels a timer or a schedule as part of a transaction. `send` is the function that the callback of
+ * `producer.transaction` or `producer.runOnce` gets, or `message.send`. The commit cancels the timer if it is still
+ * pending, and a rollback leaves it in place. There is nothing to await, and errors are thrown as by `send`.
+ *
+ * The timer can fire just before the commit reaches its partition, so its handler must still check your own state.
+ *
+ * @example
+ * await producer.transaction((send) => {
+ *   send(payments, payment)
+ *   cancelTimer(send, timeouts, { timer: payment.orderId })
+ * })
+ */
+export function cancelTimer(
+  send: TransactionalSend,
+  topic: Topic<never, unknown>,
+  selector: { readonly timer: string },
+): void {
+  if (typeof send !== 'function')
+    throw invalid(
+      `the first argument of cancelTimer is ${shown(send)}, not the \`send\` of a transaction`,
+    )
+  // A `send` that does not know the symbol refuses this delay, instead of storing a record.
+  const options = { [cancels]: selector, delay: Number.NaN }
+  send(topic, undefined as never, options)
+}
 
 export class Collector {
   /** The spans of the sends, if tracing is on. The owner of the collector must end them. */
@@ -85,7 +124,8 @@ export class Collector {
       throw new QuorateError('QUORATE_TRANSACTION_ENDED', `send was called after ${this.#ended}`)
     }
     try {
-      this.#add(topic, value, options)
+      if (cancels in Object(options)) this.#cancel(topic, Reflect.get(options, cancels))
+      else this.#add(topic, value, options)
     } catch (thrown) {
       this.#failure ??= { thrown }
       this.spans?.refused(topic, thrown)
@@ -144,14 +184,30 @@ export class Collector {
     else this.#records.push(record)
   }
 
-  /** Adds a delayed record. If the transaction has set the same timer before, the new record replaces that one. */
+  #cancel(topic: Topic<never, unknown>, selector: { readonly timer: string }): void {
+    checkOneTopic('cancelTimer', topic)
+    refuseUnknown('cancelTimer', selector, ['timer'])
+    const timer = timerName(selector.timer)
+    this.#addDelayed({
+      topic: topic.name,
+      partition: undefined,
+      key: timerKey(timer, {}),
+      value: new Uint8Array(0),
+      headers: [],
+      timestampMs: Math.floor(this.#clock.wallMs()),
+      terms: { timer, delay: { atMs: cancellingDueMs } },
+      dueMs: cancellingDueMs,
+    })
+  }
+
+  /** Adds a delayed record or a cancellation. It replaces an earlier one of this transaction for the same timer. */
   #addDelayed(record: TransactionRecord): void {
     const timer = record.terms?.timer
     this.#delayed = (this.#delayed ?? []).filter(
       ({ topic, terms }) => timer === undefined || terms?.timer !== timer || topic !== record.topic,
     )
     if (this.#delayed.push(record) <= heldLimits.delayedRecords) return
-    const detail = `a transaction can have at most ${heldLimits.delayedRecords} records with a \`delay\``
+    const detail = `a transaction can have at most ${heldLimits.delayedRecords} records with a \`delay\`, including cancellations`
     throw new QuorateError('QUORATE_BATCH_TOO_LARGE', detail)
   }
 

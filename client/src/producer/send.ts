@@ -95,7 +95,7 @@ export interface SendResult {
 export interface DelayedSendOptions extends SendOptions {
   /**
    * Hides the record from readers for this long, or until this `Date` on the cluster's clock. The delay
-   * must not exceed the topic's retention. A `Date` in the past makes the record due immediately.
+   * can be up to 10 years, whatever the topic's retention. A `Date` in the past makes the record due immediately.
    */
   readonly delay: Duration | Date
   /**

@@ -190,9 +190,13 @@ const table: Record<SubjectVerb, Cases> = {
     asks(['produce|manage orders'], 'cancel.orders', { timer: 'cart' }),
     asks(['produce|manage orders'], 'cancel.orders', { timer: 'report', dryRun: true }),
   ],
-  fire: [asks(['produce|manage orders'], 'fire.orders', { timer: 'none' })],
-  'schedule-pause': [asks(['produce|manage orders'], 'schedule-pause.orders', { timer: 'none' })],
-  'schedule-resume': [asks(['produce|manage orders'], 'schedule-resume.orders', { timer: 'none' })],
+  fire: [changes(['produce|manage orders'], 'fire.orders', { timer: 'none' })],
+  'schedule-pause': [
+    changes(['produce|manage orders'], 'schedule-pause.orders', { timer: 'none' }),
+  ],
+  'schedule-resume': [
+    changes(['produce|manage orders'], 'schedule-resume.orders', { timer: 'none' }),
+  ],
   'schedule-list': [
     asks([], 'schedule-list'),
     asks(['describe orders'], 'schedule-list', { topic: 'orders' }),

@@ -143,6 +143,16 @@ test('a schedule outlives its user, until an operator finds and cancels it', () 
   expect(listed({ setBy: by.name })).toEqual([])
 })
 
+test('pausing, firing and resuming through another node are audited', () => {
+  const [by, timer] = [producerAt(other), rig.fresh('paused')]
+  set(rig.owner, timer)
+  const verbs = ['schedule-pause', 'fire', 'schedule-resume']
+  for (const verb of verbs) expect(by.call(`${verb}.jobs`, { timer })).toEqual({ found: true })
+  expect(changesBy(by)).toEqual(
+    verbs.map((verb) => `nats ${verb} topic jobs, timer "${timer}": done`),
+  )
+})
+
 test('a schedule from before feature level 7 gets the user who next sets it, who survives a restart', () => {
   rig = new RightsRig(1, { level: 6, levelMax: 6 }).lock()
   rig.create('jobs')
@@ -157,6 +167,7 @@ test('a schedule from before feature level 7 gets the user who next sets it, who
   }
   expect(rig.audit('change', { name, node: 'n1' })).toHaveLength(1)
   expect(stored()).not.toHaveProperty('setBy')
+  expect(rig.owner.code('schedule-pause.jobs', { id })).toBe('QUORATE_UNSUPPORTED')
   restart()
   expect(set(rig.connect(name, 'n1'), 'größe')).toBe(id)
   restart()

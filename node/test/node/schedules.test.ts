@@ -75,3 +75,37 @@ test('a clock that was a day ahead leaves skips in the log and the metric, and a
   expect(set(client, 'new', definition).deliverAtMs).toBe(first.deliverAtMs)
   expect(verdict().verdict).toBe('scheduled-only')
 })
+
+// Guarantee 90. Guarantee 92.
+test('a far timer and a paused schedule keep no old segment, and survive a restart from a checkpoint', () => {
+  cluster = TestCluster.ready('far-timer', 1)
+  let client = cluster.client('n1')
+  client.create('jobs', { retentionMs: 5000 })
+  const far = set(client, 'far', { 'q-timer': 'far', 'q-delay': '3650d' })
+  set(client, 'tick', { 'q-every': '1d' })
+  expect(client.call('schedule-pause', 'jobs', { timer: 'job' })).toEqual({ found: true })
+  const disk = cluster.node('n1').disk.process()
+  const folder = disk.listSync('/data/groups').find((name) => !name.startsWith('0-'))
+  const segments = () =>
+    disk.listSync(`/data/groups/${folder}`).filter((name) => /\.(seg|log)$/.test(name))
+  let before: string[] = []
+  for (const round of [1, 2, 3]) {
+    client.produce('jobs', 'other')
+    cluster.pass(30_000)
+    expect(replicaOf(client).startOffset).toBe(round)
+    expect(segments()).toHaveLength(1)
+    expect(segments()).not.toEqual(before)
+    before = segments()
+  }
+  cluster.crash('n1', 'power')
+  cluster.start('n1')
+  cluster.untilReady()
+  client = cluster.client('n1')
+  const host = cluster.node('n1').host!
+  host.jumpWall(far.deliverAtMs - host.wallMs() - 3000)
+  cluster.pass(2000)
+  expect(replicaOf(client).endOffset).toBe(3)
+  cluster.pass(2000)
+  expect(read(client, 3)).toMatchObject([{ value: 'far' }])
+  expect(client.call('schedule-list', undefined, {}).schedules).toMatchObject([{ paused: true }])
+})

@@ -6,7 +6,12 @@ import {
   expiryOf,
   splitBatches,
 } from '@quorate/protocol'
-import { noProducer, overdueTicksDetail, type Recurrence } from '@quorate/protocol/private'
+import {
+  noProducer,
+  overdueTicksDetail,
+  type Recurrence,
+  timerHash,
+} from '@quorate/protocol/private'
 import { describe, expect, test, vi } from 'vitest'
 import { delays } from '../../src/partition/parts/delays.ts'
 import { schedules } from '../../src/partition/parts/schedules.ts'
@@ -297,4 +302,84 @@ test('a partition holds 10,000 schedules whatever its retention, and each can st
     { error: 'QUORATE_HELD_FULL' },
     { error: undefined, number: 10_001 },
   ])
+})
+
+// Guarantee 92.
+describe('pausing and firing', () => {
+  const asked = (action: string) =>
+    ({ kind: 'reschedule', action: action as 'fire', target: timerHash('job') }) as const
+
+  // A number lets that many milliseconds pass, and `+` joins operations that share a log entry.
+  test.each([
+    ['1500 pause 3000', 'a@101'],
+    ['1500 pause pause 3000 resume resume 1000', 'a@101 a@105'],
+    ['500 pause resume pause+resume 1000', 'a@101'],
+    ['500 fire 1000', 'a@100.5 a@101'],
+    ['1000 fire 1000', 'a@101 a@101.001 a@102'],
+    ['500 fire+fire 100 fire', 'a@100.5 a@100.6'],
+    ['pause 1500 fire 3000 resume 600', 'a@101.5 a@105'],
+    ['pause 1500 fire+resume 600', 'a@101.5 a@102'],
+    ['pause a b 2500 resume 600', 'b@103'],
+    ['pause cancel a 1500', 'a@101'],
+  ])('"%s" writes %s', (script, ticks) => {
+    const rig = new ScheduleRig()
+    rig.bundle([schedule('a')])
+    for (const step of script.split(' ')) {
+      if (/^\d/.test(step)) rig.run(Number(step))
+      else if (step.length === 1) rig.bundle([schedule(step)])
+      else if (step === 'cancel') rig.transact({ kind: 'cancel', number: 1 })
+      else rig.transact(...step.split('+').map(asked))
+    }
+    expect([rig.ticks().join(' '), rig.failures]).toEqual([ticks, []])
+  })
+
+  test('a pause stops a schedule that is in the middle of its overdue ticks', () => {
+    const rig = new ScheduleRig()
+    rig.bundle([schedule('a')])
+    rig.shiftMs += 900_000
+    const { leadership } = rig.led
+    // The leader asks this before each round of ticks, so the pause arrives after the first round.
+    vi.spyOn(leadership, 'wouldRefuse').mockImplementationOnce(
+      () => void rig.led.transact([asked('pause')], () => {}),
+    )
+    rig.run(3000)
+    expect([rig.ticks().length, rig.failures]).toEqual([512, []])
+    rig.transact(asked('resume'))
+    rig.run(1000)
+    expect(rig.ticks().slice(511)).toEqual(['a@612', 'a@1004'])
+  })
+
+  test('a timer is delivered once when it is fired, and cannot be paused', () => {
+    const rig = new ScheduleRig()
+    rig.bundle([{ batch: batchWith('t', 'job'), timer: 'job', delay: { afterMs: 2000 } }])
+    expect(rig.transact(asked('pause'), asked('fire'))).toEqual(['unknown', 'committed'])
+    expect([rig.read(), rig.transact(asked('fire'))]).toEqual([['t'], ['unknown']])
+    rig.run(3000)
+    expect(rig.read()).toEqual(['t'])
+  })
+
+  test('a schedule that is ahead of the clock cannot be fired, and repeats no tick when it is resumed', () => {
+    const rig = new ScheduleRig()
+    rig.bundle([schedule('a')])
+    rig.run(1500)
+    rig.shiftMs -= 10_000
+    expect(rig.transact(...['fire', 'pause', 'resume'].map(asked))).toMatchObject([
+      { detail: expect.stringContaining('ahead') },
+      'committed',
+      'committed',
+    ])
+    rig.run(11_000)
+    expect(rig.ticks()).toEqual(['a@101', 'a@102'])
+  })
+
+  test('only 64 changes may be uncommitted', () => {
+    const rig = new ScheduleRig()
+    rig.bundle([schedule('a')])
+    const many = Array.from({ length: 65 }, (_, at) => asked(at % 2 ? 'resume' : 'pause'))
+    expect(rig.transact(...many).slice(63)).toMatchObject([
+      'committed',
+      { error: 'QUORATE_OVERLOADED' },
+    ])
+    expect(rig.transact(asked('pause'))).toEqual(['committed'])
+  })
 })

@@ -1,7 +1,8 @@
 // `delay` and `timer` in transactions and half messages, through the client library. The forms with a store are in
 // testing/database-producer.test.ts and full/consuming/store.test.ts.
-import { TerminalError, topic } from '@quorate/client'
+import { cancelTimer, TerminalError, topic } from '@quorate/client'
 import { apiSubject } from '@quorate/protocol'
+import { delayMsMax } from '@quorate/protocol/private'
 import { expect, test } from 'vitest'
 import { jobs, never, range } from '../consuming/support/scene.ts'
 import { credits, debits, ledgerOf, refusal } from './support/ledger.ts'
@@ -41,54 +42,54 @@ test('100 delayed records keep their order, and the last of one name counts', as
   expect(await readBoth()).toEqual([['a', ...range(98)], ['a149']])
 })
 
-test('a delay may be as long as the retention, and a longer one aborts everything', async () => {
+test('a delay may be ten years whatever the retention, and a longer one aborts everything', async () => {
   const { client, producer, read } = await ledgerOf()
   const short = topic<unknown>('short')
   await client.admin.createTopic(short, { partitions: 1, retention: '1h' })
-  const sending = (delay: '1h' | '61m') =>
+  const sending = (delay: '3653d' | '3654d') =>
     producer.transaction((send) => {
       send(debits, delay)
       send(credits, delay, { delay, timer: 'a' })
       send(short, delay, { delay })
     })
-  await sending('1h')
+  await sending('3653d')
   const pending = await client.admin.listDelayed(credits)
-  await expect(sending('61m')).rejects.toMatchObject(refusal('DELAY_TOO_LONG', '1h'))
-  expect([await read(debits), await client.admin.listDelayed(credits)]).toEqual([['1h'], pending])
+  await expect(sending('3654d')).rejects.toMatchObject(refusal('DELAY_TOO_LONG', '10 years'))
+  expect([await read(debits), await client.admin.listDelayed(credits)]).toEqual([
+    ['3653d'],
+    pending,
+  ])
   expect(await client.admin.listTransactions()).toEqual([])
 })
 
 test.each([
   ['has ended', 0],
   ['continues', 1500],
-])(
-  'a delay may equal the retention after a slow clock reading, if the slowness %s',
-  (_, laterMs) => {
-    const sender = senderOf()
-    const { host } = sender.core.environment
-    sender.call('create', 'short', { partitions: 1, retentionMs: 3_600_000 })
-    // Only the request is slow, so the time in the reply is recent, but the client cannot know that.
-    let slowMs = 1500
-    for (const link of sender.links) {
-      const request = link.request.bind(link)
-      link.request = (...given) => {
-        if (given[0] === apiSubject('clock')) host.setTimer(() => request(...given), slowMs)
-        else request(...given)
-      }
+])('a delay may equal the limit after a slow clock reading, if the slowness %s', (_, laterMs) => {
+  const sender = senderOf()
+  const { host } = sender.core.environment
+  sender.call('create', 'short', { partitions: 1, retentionMs: 3_600_000 })
+  // Only the request is slow, so the time in the reply is recent, but the client cannot know that.
+  let slowMs = 1500
+  for (const link of sender.links) {
+    const request = link.request.bind(link)
+    link.request = (...given) => {
+      if (given[0] === apiSubject('clock')) host.setTimer(() => request(...given), slowMs)
+      else request(...given)
     }
-    const sending = (name: string, afterMs: number) => {
-      const delay = { terms: { delay: { afterMs } }, delayFromMs: host.monotonicMs() }
-      sender.begin(name, 10_000, [{ ...recordOf(name, 0, 'short'), ...delay }])
-      return sender.end(name)
-    }
-    expect(sending('first', 3_600_000)).toBe('committed')
-    sender.core.clock.doubt()
-    sender.commit('reads the clock slowly')
-    slowMs = laterMs
-    expect(sending('equal', 3_600_000)).toBe('committed')
-    expect(sending('longer', 3_610_000)).toBe('QUORATE_DELAY_TOO_LONG not-applied')
-  },
-)
+  }
+  const sending = (name: string, afterMs: number) => {
+    const delay = { terms: { delay: { afterMs } }, delayFromMs: host.monotonicMs() }
+    sender.begin(name, 10_000, [{ ...recordOf(name, 0, 'short'), ...delay }])
+    return sender.end(name)
+  }
+  expect(sending('first', delayMsMax)).toBe('committed')
+  sender.core.clock.doubt()
+  sender.commit('reads the clock slowly')
+  slowMs = laterMs
+  expect(sending('equal', delayMsMax)).toBe('committed')
+  expect(sending('longer', delayMsMax + 10_000)).toBe('QUORATE_DELAY_TOO_LONG not-applied')
+})
 
 test.each([
   ['commit', true],
@@ -160,4 +161,47 @@ test('nodes that report no feature level are sent no delayed record, and still c
     ['first', 'plain'],
     ['first', 'plain'],
   ])
+})
+
+// Guarantee 91.
+test('cancelTimer takes effect only at the commit, and the last call for a name counts', async () => {
+  const { cluster, producer, readBoth } = await ledgerOf()
+  for (const timer of ['cancelled', 'rolled back', 'set again', 'alone'])
+    await producer.send(credits, timer, { delay: '2s', timer })
+  await producer.schedule(credits, 'tick', { timer: 'schedule', every: '100d' })
+  const refused = producer.transaction((send) => {
+    cancelTimer(send, credits, { timer: 'rolled back' })
+    send(debits, 'too late', { delay: '4000d' })
+  })
+  await expect(refused).rejects.toMatchObject(refusal('DELAY_TOO_LONG', '10 years'))
+  await producer.transaction((send) => {
+    send(debits, 'event')
+    send(credits, 'own', { delay: 0, timer: 'own' })
+    for (const timer of ['cancelled', 'set again', 'own', 'schedule', 'ü'.repeat(128)])
+      cancelTimer(send, credits, { timer })
+    send(credits, 'new', { delay: '2s', timer: 'set again' })
+  })
+  await producer.transaction((send) => cancelTimer(send, credits, { timer: 'alone' }))
+  await cluster.advance(2100)
+  expect(await readBoth()).toEqual([['event'], ['rolled back', 'new']])
+  expect(await (await cluster.connect()).admin.listDelayed(credits)).toEqual([])
+  expect(await producer.cancel(credits, { timer: 'cancelled' })).toBe(true)
+})
+
+test('a mistake in cancelTimer is named, and fails the transaction even if it is caught', async () => {
+  const { producer, read } = await ledgerOf()
+  expect(() => cancelTimer(producer as never, credits, { timer: 'a' })).toThrow('not the `send`')
+  for (const [selector, text] of [
+    ['a', 'not an object with timer'],
+    [undefined, 'not an object with timer'],
+    [{ id: 'a' }, "no option 'id'"],
+    [{ timer: 7 }, 'timer is 7'],
+  ] as const) {
+    const sending = producer.transaction((send) => {
+      send(debits, 'event')
+      expect(() => cancelTimer(send, credits, selector as never)).toThrow(text)
+    })
+    await expect(sending).rejects.toMatchObject(refusal('INVALID_ARGUMENT', text))
+  }
+  expect(await read(debits)).toEqual([])
 })

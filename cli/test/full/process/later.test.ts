@@ -24,9 +24,8 @@ test('an input with a key is stored once, equal lines too, and one that was cut 
 })
 
 test('a delay prints ids, and cancel tells by its exit code whether it was in time', async () => {
-  const tooLong = await quorate('produce waits --delay 50d', 'a\n')
-  expect(tooLong.stderr).toContain('quorate topic alter waits --retention 50d')
-  await quorate('topic alter waits --retention 50d')
+  const tooLong = await quorate('produce waits --delay 4000d', 'a\n')
+  expect(tooLong.stderr).toContain('a delay can be at most 10 years')
   const past = JSON.parse(
     (await quorate('produce waits --delay 2020-01-01T00:00:00Z -o json', 'now\n')).stdout,
   )

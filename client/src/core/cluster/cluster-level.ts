@@ -1,6 +1,7 @@
 // Finds out whether the cluster has a feature level, before the client sends a format that older nodes cannot read.
 // Such a node would refuse the whole request, including the records in it that need no new feature.
 import { QuorateError } from '@quorate/protocol'
+import { timersLevel } from '@quorate/protocol/private'
 import { Waiters } from '../base/waiters.ts'
 import { type Calls, callApi } from './calls.ts'
 
@@ -49,7 +50,8 @@ export class LevelCheck {
       if (reply?.level === level) {
         this.#confirmed = Math.max(this.#confirmed, level)
         this.#tell((waiter) => waiter.level <= level)
-      } else if (!error?.retriable) this.#tell((waiter) => waiter.level >= level, refusal(error))
+      } else if (!error?.retriable)
+        this.#tell((waiter) => waiter.level >= level, refusal(level, error))
       const [next] = this.#waiters.list()
       if (next !== undefined) this.#ask(next.level)
     })
@@ -62,11 +64,12 @@ export class LevelCheck {
 }
 
 /** `cause` is undefined if the node is so old that it has ignored the question. */
-function refusal(cause: QuorateError | undefined): QuorateError {
+function refusal(level: number, cause: QuorateError | undefined): QuorateError {
   const options = { cause, ...notApplied }
   const isOld = cause === undefined || cause.code === 'QUORATE_UNKNOWN_SUBJECT'
   if (!isOld && cause.code !== 'QUORATE_UNSUPPORTED')
     return new QuorateError(cause.code, cause.detail, options)
-  const what = 'timers, schedules and delays in transactions need a newer version on every node'
+  const features = level > timersLevel ? 'cancellations' : 'timers, schedules and delays'
+  const what = `${features} in transactions need a newer version on every node`
   return new QuorateError('QUORATE_UNSUPPORTED', isOld ? what : `${what}; ${cause.detail}`, options)
 }

@@ -2,7 +2,7 @@
 // route of each topic, and then calls shares.ts to assign the records to partitions and encode them. Looking up
 // a route may create the topic automatically.
 import { type Compression, QuorateError, withExpiry } from '@quorate/protocol'
-import { timersLevel } from '@quorate/protocol/private'
+import { cancellingDueMs, timerControlLevel, timersLevel } from '@quorate/protocol/private'
 import { Waiters } from '../base/waiters.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
 import { withNeededRight } from '../cluster/reply.ts'
@@ -63,7 +63,8 @@ export class Placement {
     // The delays of a transaction all count from the same time. Records from a mark have their due times already.
     const fromMs = records.find(isDelayed)?.delayFromMs ?? Number.NEGATIVE_INFINITY
     this.#parts.clock.doubtIfOld()
-    this.#parts.clock.whenLevel(timersLevel, untilMs, (error) => {
+    const cancels = records.some(({ dueMs }) => dueMs === cancellingDueMs)
+    this.#parts.clock.whenLevel(cancels ? timerControlLevel : timersLevel, untilMs, (error) => {
       if (error !== undefined) done(error)
       else this.#parts.clock.whenKnownSince(fromMs, untilMs, whenReady)
     })

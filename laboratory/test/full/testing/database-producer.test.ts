@@ -1,5 +1,6 @@
 import { DatabaseSync } from 'node:sqlite'
 import {
+  cancelTimer,
   type DatabaseProducer,
   type DatabaseStore,
   type Decision,
@@ -118,7 +119,7 @@ test('a delay, an unknown topic and a transaction inside fail the row too', asyn
       send(orders, 'a')
       send(topic(name), 'b', options)
     })
-  await expect(sending('orders', { delay: '300d' })).rejects.toMatchObject(
+  await expect(sending('orders', { delay: '4000d' })).rejects.toMatchObject(
     refusal('DELAY_TOO_LONG'),
   )
   await expect(sending('odrers', {})).rejects.toMatchObject(refusal('UNKNOWN_TOPIC'))
@@ -424,4 +425,36 @@ test('runOnce refuses a custom store, a missing store, invalid options and nesti
     'inside another',
   )
   expect(work).not.toHaveBeenCalled()
+})
+
+// Guarantee 91.
+test('runOnce cancels a timer with its first successful call, and not again when it is repeated', async () => {
+  const { client, store } = await shop()
+  const producer = client.producer({ store })
+  const set = () => client.producer().send(orders, 'ends', { delay: '14d', timer: 'trial' })
+  const pending = async () => (await client.admin.listDelayed(orders)).length
+  const pay = (then = () => {}) =>
+    producer.runOnce({ operation: 'pay', caller: 'ada', key: '1', input: {} }, (send) => {
+      cancelTimer(send, orders, { timer: 'trial' })
+      then()
+    })
+  await set()
+  await expect(pay(() => expect.fail('declined'))).rejects.toThrow('declined')
+  expect(await pending()).toBe(1)
+  await pay()
+  expect(await pending()).toBe(0)
+  await set()
+  await pay()
+  await producer.close()
+  expect(await pending()).toBe(1)
+})
+
+test('a check completes the cancellation of a process that was killed after COMMIT', async () => {
+  const { client, store, delivered } = await killedAfterCommit(async (producer) => {
+    await producer.send(orders, 'ends', { delay: '14d', timer: 'trial' })
+    await producer.transaction((send) => cancelTimer(send, orders, { timer: 'trial' }))
+  })
+  expect(await client.admin.listDelayed(orders)).toHaveLength(1)
+  client.producer({ store })
+  expect([await delivered(), await client.admin.listDelayed(orders)]).toEqual([[], []])
 })

@@ -15,6 +15,7 @@ const wordings: Record<ScheduleChange['action'], readonly [verb: Verb, text: str
   set: ['send', 'set'],
   replace: ['send', 'replace with a timer'],
   hold: ['transact', 'replace with a timer if the transaction commits'],
+  'hold-cancel': ['transact', 'cancel if the transaction commits'],
   cancel: ['cancel', 'cancel'],
 }
 

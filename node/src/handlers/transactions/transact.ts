@@ -15,7 +15,14 @@ import {
   type TransactResult,
   validateBatch,
 } from '@quorate/protocol'
-import { onTopic, timerName, timersLevel, transactNeeds } from '@quorate/protocol/private'
+import {
+  cancellingDueMs,
+  onTopic,
+  timerControlLevel,
+  timerName,
+  timersLevel,
+  transactNeeds,
+} from '@quorate/protocol/private'
 import type { AuditActor } from '../../api/caller.ts'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
@@ -229,25 +236,32 @@ function ofClient(
   return { kind, id, others, batch, settle }
 }
 
+/** Cancellations are exempt from the limit on held bytes, so their batches must be small. They have only a key. */
+const cancellationBytesMax = 512
+
 /** Throws if the batch has a delay and must not be held. The batch must be valid. */
 function checkDelayed({ cluster }: TransactContext, { batch, delay }: HeldPart): void {
   if (delay === undefined) return
+  const cancels = delay.dueMs === cancellingDueMs
+  const level = cancels ? timerControlLevel : timersLevel
   // The error is retriable, because the client may have seen the feature level a moment before this node.
-  if (!cluster.level.has(timersLevel))
+  if (!cluster.level.has(level))
     throw new QuorateError(
       'QUORATE_OVERLOADED',
-      `delays in transactions need feature level ${timersLevel}`,
+      `${cancels ? 'cancellations' : 'delays'} in transactions need feature level ${level}`,
     )
   if (readBatchHeader(batch).recordCount !== 1)
     throw invalidRequest('a batch with a delay must have exactly one record')
-  if (delay.timer !== undefined) timerName(delay.timer)
+  if (delay.timer !== undefined || cancels) timerName(delay.timer)
+  if (cancels && batch.byteLength > cancellationBytesMax)
+    throw invalidRequest(`a cancellation can have at most ${cancellationBytesMax} bytes`)
 }
 
 /** Answers `check-delay` from this node's metadata, so that the question costs no log entry. */
 function checkDelay(context: TransactContext, topicId: number, dueMs: number): TransactResult {
   const topic = context.metadata().topicById(topicId)
   if (topic === undefined) return { error: 'QUORATE_UNKNOWN_TOPIC' }
-  return unlessDueInTime(dueMs, topic.config, context.held.clusterTimeMs()) ?? 'open'
+  return unlessDueInTime(dueMs, context.held.clusterTimeMs()) ?? 'open'
 }
 
 /**

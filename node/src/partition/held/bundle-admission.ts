@@ -2,7 +2,7 @@
 // sequence number is accepted. A record is a duplicate (by its idempotency key), is refused, is held until it
 // is due, or is readable at once. The outcomes for the whole bundle go into one compound entry.
 import type { Bundle, BundledRecord, ErrorCode, Receipt } from '@quorate/protocol'
-import { timerHash } from '@quorate/protocol/private'
+import { delayMsMax, timerHash } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import { idempotencyWindowOf, type TopicConfig } from '../../metadata/topic-config.ts'
 import { changeBatch } from '../parts/change-codec.ts'
@@ -10,7 +10,7 @@ import { idempotencyKeys } from '../parts/idempotency-keys.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 import { reportReplacement, type ScheduleAuthor } from './schedule-changes.ts'
 import { admitSchedule } from './schedule-rules.ts'
-import { addDelayed, hasRoomFor, longestDelayMs } from './timer-rules.ts'
+import { addDelayed, hasRoomFor } from './timer-rules.ts'
 
 /**
  * Stores or refuses each record of the bundle, and returns their receipts. `nowMs` must be cluster time,
@@ -86,7 +86,7 @@ function store(
     return { error: undefined, duplicate: false, offset, number: 0, dueMs: nowMs }
   }
   const delayMs = 'afterMs' in delay ? delay.afterMs : Math.max(0, delay.atMs - nowMs)
-  if (delayMs > longestDelayMs(config)) return refused('QUORATE_DELAY_TOO_LONG')
+  if (delayMs > delayMsMax) return refused('QUORATE_DELAY_TOO_LONG')
   const hash = timer === undefined ? undefined : timerHash(timer)
   if (!hasRoomFor(draft, config, { batch, hash })) return refused('QUORATE_HELD_FULL')
   reportReplacement(author, 'replace', timer, draft)

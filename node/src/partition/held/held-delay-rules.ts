@@ -7,33 +7,26 @@ import {
   readBatchHeader,
   type TransactResult,
 } from '@quorate/protocol'
-import { durationText, tagBatch, tagOf, timerHash } from '@quorate/protocol/private'
+import { cancellingDueMs, delayMsMax, tagBatch, tagOf, timerHash } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
-import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { required } from '../../observe/invariants.ts'
 import { delays } from '../parts/delays.ts'
 import { heldDelays } from '../parts/held-delays.ts'
 import { holds } from '../parts/holds.ts'
 import { timers } from '../parts/timers.ts'
 import type { CompoundDraft } from './compound-draft.ts'
-import { longestDelayMs, nameDelayed } from './timer-rules.ts'
+import { freeName, nameDelayed } from './timer-rules.ts'
 
 /**
- * How far a due time may exceed the topic's limit. The client computes it from an estimate of cluster time, and a
+ * How far a due time may exceed the limit. The client computes it from an estimate of cluster time, and a
  * delay that equals the limit must not fail because that estimate is slightly ahead.
  */
 const clockErrorMs = 1000
 
-/** Returns an error if the due time is further ahead than the topic allows. `nowMs` is cluster time. */
-export function unlessDueInTime(
-  dueMs: number,
-  config: TopicConfig,
-  nowMs: number,
-): TransactResult | undefined {
-  const longestMs = longestDelayMs(config)
-  if (dueMs - nowMs <= longestMs + clockErrorMs) return undefined
-  const detail = `the limit is ${durationText(longestMs)}; shorten the delay, or raise the topic's retention`
-  return { error: 'QUORATE_DELAY_TOO_LONG', detail }
+/** Returns an error if the due time is further ahead than a delay can be. `nowMs` is cluster time. */
+export function unlessDueInTime(dueMs: number, nowMs: number): TransactResult | undefined {
+  if (dueMs - nowMs <= delayMsMax + clockErrorMs) return undefined
+  return { error: 'QUORATE_DELAY_TOO_LONG', detail: 'a delay can be at most 10 years' }
 }
 
 /**
@@ -43,10 +36,9 @@ export function unlessDueInTime(
 export function unlessDelayFits(
   { dueMs, timer }: NonNullable<HeldPart['delay']>,
   draft: CompoundDraft,
-  config: TopicConfig,
   nowMs: number,
 ): TransactResult | undefined {
-  const refusal = unlessDueInTime(dueMs, config, nowMs)
+  const refusal = unlessDueInTime(dueMs, nowMs)
   if (refusal !== undefined) return refusal
   const reserved = draft.part(heldDelays)
   const records = draft.part(delays).size + reserved.size
@@ -79,7 +71,8 @@ export function holdDelay({ id, part, delay }: HeldPart, draft: CompoundDraft): 
 /**
  * Turns the delayed records of a transaction into ordinary ones, in the entry that has just logged its commit. A timer
  * is discarded if a send that arrived later has already set the same name. That send must win, because a participant
- * learns of a commit late, and the sender may already have seen the transaction's other effects.
+ * learns of a commit late, and the sender may already have seen the transaction's other effects. The same holds
+ * for a cancellation, which therefore never removes a timer that was set after it.
  */
 export function activateDelays(id: string, draft: CompoundDraft): void {
   const held = draft.part(heldDelays)
@@ -87,6 +80,11 @@ export function activateDelays(id: string, draft: CompoundDraft): void {
     const { part, dueMs, hash, order } = delay
     if (held.isSuperseded(delay)) {
       draft.add({ kind: 'discard', id, part })
+      continue
+    }
+    if (dueMs === cancellingDueMs) {
+      draft.add({ kind: 'discard', id, part })
+      freeName(draft, 'cancel', required(hash, 'a cancellation has a name'), order)
       continue
     }
     const place = required(draft.part(holds).get(id)?.places[part], 'a held delay has a batch')

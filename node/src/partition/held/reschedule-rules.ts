@@ -58,5 +58,5 @@ function dueTimeAfter(
 }
 
 function refusal(detail: string): HoldRefusal {
-  return { error: 'QUORATE_INVALID_REQUEST', detail }
+  return { error: 'QUORATE_INVALID_ARGUMENT', detail }
 }

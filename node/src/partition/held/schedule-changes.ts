@@ -7,8 +7,11 @@ import { timers } from '../parts/timers.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 
 export interface ScheduleChange {
-  /** `replace` sets a timer with the schedule's name, and `hold` does so when its transaction commits. */
-  readonly action: 'set' | 'cancel' | 'replace' | 'hold'
+  /**
+   * `replace` sets a timer with the schedule's name, and `hold` does so when its transaction commits. `hold-cancel`
+   * cancels the schedule when its transaction commits.
+   */
+  readonly action: 'set' | 'cancel' | 'replace' | 'hold' | 'hold-cancel'
   /** The number of the schedule's delayed record. */
   readonly number: number
   /** The schedule's name. It is undefined for a cancellation if the partition does not know who set the schedule. */
@@ -23,10 +26,10 @@ export interface ScheduleAuthor {
   proposed(change: ScheduleChange): void
 }
 
-/** Reports the schedule that a timer of this name would replace, if there is one. */
+/** Reports the schedule that a timer of this name would replace or cancel, if there is one. */
 export function reportReplacement(
   author: ScheduleAuthor | undefined,
-  action: 'replace' | 'hold',
+  action: 'replace' | 'hold' | 'hold-cancel',
   timer: string | undefined,
   draft: CompoundDraft,
 ): void {

@@ -3,7 +3,6 @@
 // rules read the state at the end of the log, which includes uncommitted entries. This file does no IO.
 
 import type { Chunks, TransactResult } from '@quorate/protocol'
-import { topicOptions } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { changeBatch } from '../parts/change-codec.ts'
@@ -20,10 +19,6 @@ export interface NewDelayed {
   readonly batch: Chunks
   /** The `timerHash` of the record's name, if it has one. */
   readonly hash?: string | undefined
-}
-
-export function longestDelayMs({ retentionMs }: TopicConfig): number {
-  return retentionMs < 0 ? topicOptions.retentionMs.max : retentionMs
 }
 
 /**
@@ -69,11 +64,21 @@ export function nameDelayed(
   number: number,
   heldOrder: number = draft.part(heldDelays).lastOrder,
 ): void {
+  freeName(draft, 'replace', hash, heldOrder)
+  draft.add({ kind: 'timer', hash, number })
+}
+
+/** Removes the record that has this name, and supersedes the held timers of the name up to `heldOrder`. */
+export function freeName(
+  draft: CompoundDraft,
+  kind: 'cancel' | 'replace',
+  hash: string,
+  heldOrder: number,
+): void {
   if (draft.part(heldDelays).holdsName(hash))
     draft.add({ kind: 'supersede', hash, order: heldOrder })
-  const replaced = draft.part(timers).numberOf(hash)
-  if (replaced !== undefined) draft.add({ kind: 'replace', number: replaced })
-  draft.add({ kind: 'timer', hash, number })
+  const number = draft.part(timers).numberOf(hash)
+  if (number !== undefined) draft.add({ kind, number })
 }
 
 /** Looks up a name for `cancel`, and changes nothing. `FindTimer` explains the verdicts. */

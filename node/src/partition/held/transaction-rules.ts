@@ -11,6 +11,7 @@ import {
   readBatchHeader,
   type TransactResult,
 } from '@quorate/protocol'
+import { cancellingDueMs } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { changeBatch } from '../parts/change-codec.ts'
@@ -84,17 +85,19 @@ export function judgeHold(
   // Dead letters may exceed the limit on held bytes if no other transaction is open. They have no sender that
   // could handle the error, and a refusal would block all later dead letters of their partition.
   const isOnlyMove = table.size === 0 && holdsLetters(readBatchHeader(batch))
+  // A cancellation is small and frees room, so a partition that is full of timers must accept it.
+  const cancels = held.delay?.dueMs === cancellingDueMs
   const refusal =
     unlessTopicOpen(draft) ??
     unlessRemembered(id, table) ??
     unlessTransactionFits(id, draft) ??
-    (held.delay && unlessDelayFits(held.delay, draft, config, table.passed.nowMs)) ??
-    (isOnlyMove ? undefined : unlessBytesFit(batch, draft, config))
+    (cancels ? undefined : held.delay && unlessDelayFits(held.delay, draft, table.passed.nowMs)) ??
+    (isOnlyMove || cancels ? undefined : unlessBytesFit(batch, draft, config))
   if (refusal !== undefined) return refusal
   draft.add({ kind: 'hold', id, number: part, parts, owner, batch: changeBatch(batch) })
   holdDelay(held, draft)
   // A schedule that is set after this hold supersedes the timer, so the commit can end no other schedule.
-  reportReplacement(held.author, 'hold', held.delay?.timer, draft)
+  reportReplacement(held.author, cancels ? 'hold-cancel' : 'hold', held.delay?.timer, draft)
   return 'open'
 }
 

@@ -151,7 +151,7 @@ export type HeldChange =
       readonly dueMs: number
       readonly place: BatchPlace
     }
-  /** Drops a timer of a committed transaction, because a later send has set the same name. */
+  /** Drops a timer of a committed transaction, because it is a cancellation or a later send has set the same name. */
   | { readonly kind: 'discard'; readonly id: string; readonly part: number }
   /** Marks the timers of this name that transactions hold as replaced, up to this `HeldDelay.order`. */
   | { readonly kind: 'supersede'; readonly hash: string; readonly order: number }

@@ -5,7 +5,14 @@ import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { describeFailure } from '@quorate/cli/failure'
 import { inFlagWords } from '@quorate/cli/flag-wording'
-import { type ConsumeOptions, type Message, type Store, sqliteStore, topic } from '@quorate/client'
+import {
+  type ConsumeOptions,
+  cancelTimer,
+  type Message,
+  type Store,
+  sqliteStore,
+  topic,
+} from '@quorate/client'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Job, jobs, never, range, sceneOf } from '../../consuming/support/scene.ts'
 
@@ -135,10 +142,10 @@ test('a crash between COMMIT and ack restarts no delay, and only such a mark is 
   expect(isOpen).toEqual([false, true])
 })
 
-test('a delay that the topic refuses fails the attempt before the database commits', async () => {
+test('a delay that is too long fails the attempt before the database commits', async () => {
   const { scene, consume, send, rows, sent, errors } = await shopOf()
   await send(1)
-  await consume(oneAttempt, (message) => message.send(results, 2, { delay: '300d' }))
+  await consume(oneAttempt, (message) => message.send(results, 2, { delay: '4000d' }))
   await scene.settled()
   expect([errors, rows(), await sent()]).toEqual([['QUORATE_DELAY_TOO_LONG'], [], []])
 })
@@ -361,4 +368,24 @@ test('a store that keeps nothing, or answers nonsense, gets no message acked', a
   await send(1)
   await expectDone([1])
   expect(errors).toEqual(range(2).map(() => 'QUORATE_INVALID_ARGUMENT'))
+})
+
+// Guarantee 91.
+test('a cancellation survives a crash between COMMIT and ack', async () => {
+  const { cluster, client, admin, consume, send, rows, afterCommit, expectDone } = await shopOf()
+  await client.producer().send(results, 2, { delay: '400d', timer: 'trial' })
+  await send(1)
+  cluster.process('first', async ({ connect }) => {
+    const cancelling = (message: Message<Job>) =>
+      cancelTimer(message.send, results, { timer: 'trial' })
+    await consume({ store: afterCommit(never) }, cancelling, await connect())
+    await never()
+  })
+  await cluster.until(() => rows().length === 1)
+  await cluster.advance('1s')
+  await cluster.crash('first')
+  expect(await admin.listDelayed(results)).toHaveLength(1)
+  await consume()
+  await expectDone([1])
+  expect(await admin.listDelayed(results)).toEqual([])
 })

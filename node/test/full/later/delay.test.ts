@@ -100,23 +100,11 @@ test('a delay that is too long or no time is refused, never sent at once', async
   const { cluster, client, producer, readable, now } = await sceneOf()
   const send = (delay: unknown) => producer.send(notes, 'x', { delay: delay as never })
   const tooLong = { code: 'QUORATE_DELAY_TOO_LONG', outcome: 'not-applied' }
-  for (const [delay, days] of [
-    ['8d', 8],
-    ['50d', 50],
-    [2 ** 32, 50],
-    [new Date(now() + 8.5 * dayMs), 9],
-  ]) {
-    const error = await refusalOf(send(delay))
-    expect(error).toMatchObject(tooLong)
-    expect(error.message).toContain(
-      `for 7d; raise its retention: quorate topic alter notes --retention ${days}d`,
-    )
-  }
   expect(await refusalOf(send(1_800_000_060_000))).toMatchObject({
     ...tooLong,
     detail: expect.stringMatching(/^delay is 1800000060000, which looks like a timestamp.*a Date/),
   })
-  for (const delay of [2 ** 53, new Date(8.64e15)]) {
+  for (const delay of ['3654d', new Date(now() + 3654 * dayMs), 2 ** 53, new Date(8.64e15)]) {
     expect(await refusalOf(send(delay))).toMatchObject({
       ...tooLong,
       detail: expect.stringContaining('years'),
@@ -133,9 +121,8 @@ test('a delay that is too long or no time is refused, never sent at once', async
   ]) {
     expect((await refusalOf(send(delay))).code).toBe('QUORATE_INVALID_ARGUMENT')
   }
-  await send('7d')
-  await client.admin.alterTopic(notes, { retention: '8d' })
-  await send('8d')
+  for (const delay of ['8d', 2 ** 32, '3653d', new Date(now() + 3652 * dayMs)]) await send(delay)
+  expect(await client.admin.listDelayed(notes)).toHaveLength(4)
   await producer.send(notes, 'yesterday', { delay: new Date(now() - dayMs) })
   await cluster.advance(50)
   expect(await readable()).toEqual(['yesterday'])

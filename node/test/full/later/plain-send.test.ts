@@ -165,7 +165,7 @@ describe('send', () => {
       [{ 'q-timer': 'a', 'q-delay': '1s', 'q-key': 'b' }, 'key'],
       [{ 'q-timer': 'a', 'q-delay': '1s', 'q-partition': '0' }, 'partition'],
       [{ 'q-timer': 'a', 'q-every': '1s', 'Nats-Msg-Id': 'b' }, 'idempotencyKey'],
-      [{ 'q-timer': 'a', 'q-delay': '2h' }, `quorate topic alter ${name} --retention 1d`],
+      [{ 'q-timer': 'a', 'q-delay': '3654d' }, 'at most 10 years'],
       [{ 'q-timer': 'a', 'q-delay': '1s', 'q-every': '1s' }, 'delay and every cannot be combined'],
       [{ 'q-timer': 'a', 'q-cron': '* * * * *', 'q-every': '1s' }, 'not both'],
       [{ 'q-timer': 'a', 'q-cron': '* * * *' }, 'has 4 fields'],
@@ -180,7 +180,7 @@ describe('send', () => {
       [{ 'q-delay': '5y' }, 'delay is "5y"'],
       [{ 'q-delay': '2030-02-30T00:00:00Z' }, 'delay is "2030-02-30'],
       [{ 'q-delay': '2030-01-01T00:00:00' }, 'delay is "2030-01-01'],
-      [{ 'q-delay': '2h' }, `quorate topic alter ${name} --retention 1d`],
+      [{ 'q-delay': '3654d' }, 'at most 10 years'],
       [{ 'q-ttl': '0' }, 'ttl is 0'],
       [{ 'q-idempotency-key': '' }, 'idempotencyKey is ""'],
       [{ 'q-partition': '1' }, 'has no partition 1'],
@@ -274,7 +274,7 @@ describe('send', () => {
     const keyed = (value: string) => ask(name, value, { 'q-idempotency-key': value })
     // The leader commits two records and refuses one, and dies before it answers.
     const answers = vi.spyOn(WriteQueue.prototype, 'succeed').mockImplementation(() => {})
-    const refused = { 'q-idempotency-key': 'refused', 'q-delay': '3000d' }
+    const refused = { 'q-idempotency-key': 'refused', 'q-delay': '4000d' }
     const pending = [keyed('keyed'), ask(name, 'bare'), ask(name, 'refused', refused)]
     cluster.until('all are decided', () => answers.mock.calls.length === 3)
     cluster.crash(leader, 'power')

@@ -18,8 +18,8 @@ const runs = Number(process.env['FUZZ_RUNS'] ?? 8)
 const partitions = 3
 const faultsMs = 12_000
 const stepMs = 2
-/** This delay exceeds the topic's retention, so the leader refuses the record. */
-const refusedDelay = '3000d'
+/** This delay exceeds ten years, so the leader refuses the record. */
+const refusedDelay = '4000d'
 
 /** A record, and what its sender was told. */
 interface Job {

@@ -163,15 +163,24 @@ test('the log start does not pass a delayed record whose commit overtakes its ca
   expect([rig.failures, rig.describe().startOffset, rig.read(8)]).toEqual([[], 4, ['held']])
 })
 
-test('delayed records leave the heap by due time, then by number', () => {
+test('delayed records leave the heap by due time, then by number, also after moves', () => {
   fc.assert(
-    fc.property(fc.array(fc.nat(20), { size: 'medium' }), (times) => {
-      const heap = new DueHeap()
-      for (const [number, dueMs] of [...times.entries()].reverse()) heap.add(number, dueMs)
-      expect(times.map(() => heap.takeFirst())).toEqual(
-        [...times.keys()].sort((one, two) => times[one]! - times[two]!),
-      )
-    }),
+    fc.property(
+      fc.array(fc.nat(20), { size: 'medium' }),
+      fc.array(fc.tuple(fc.nat(30), fc.nat(20))),
+      ([...times], moves) => {
+        const heap = new DueHeap()
+        for (const [number, dueMs] of [...times.entries()].reverse()) heap.add(number, dueMs)
+        for (const [number, dueMs] of moves) {
+          heap.move(number, dueMs)
+          if (number < times.length) times[number] = dueMs
+        }
+        expect(heap.size).toBe(times.length)
+        expect(times.map(() => heap.takeFirst())).toEqual(
+          [...times.keys()].sort((one, two) => times[one]! - times[two]!),
+        )
+      },
+    ),
   )
 })
 
