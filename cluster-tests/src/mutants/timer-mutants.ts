@@ -88,6 +88,25 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     ],
     says: /fires after a cancel has missed it|returns false, although/,
   },
+  {
+    name: 'committed-cancellation-ignored',
+    harm: 'the commit of a transaction leaves the timer that it cancels pending',
+    patches: [
+      inPartition('held/held-delay-rules')(
+        "freeName(draft, 'cancel', required(hash, 'a cancellation has a name'), order)",
+        '',
+      ),
+    ],
+    says: /after .* has cancelled it/,
+  },
+  {
+    name: 'pause-lost-at-change',
+    harm: 'a paused schedule ticks again when its definition changes',
+    patches: [
+      inPartition('held/schedule-rules')('draft.part(schedules).isPaused(old.number)', 'false'),
+    ],
+    says: /ticks while it is paused/,
+  },
 ]
 
 export const timerMutants: readonly Mutant[] = bugs.map((bug) => ({

@@ -1,6 +1,7 @@
 // Tests the checker of timers and schedules on hand-made histories, and what plans of the kind `sim-timers` contain.
 // The cluster tests run the plans.
 
+import { pausedDueMs } from '@quorate/protocol/private'
 import { parsePlan, planOfSeed } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
 import { checkTimers, missingTimers } from '../../src/self-test/checkers/timer-rules.ts'
@@ -45,6 +46,14 @@ class Story {
     const ended = this.history.cancel('t')
     meanwhile(this)
     ended(result)
+    return this
+  }
+
+  operate(
+    action: 'fire' | 'schedule-pause' | 'schedule-resume',
+    result: boolean | 'unknown' = true,
+  ): this {
+    this.history.operate(action, 't')(result)
     return this
   }
 
@@ -230,4 +239,23 @@ describe('plans of the kind sim-timers', () => {
     const features = ['damage', 'groups', 'held', 'combined', 'users', 'fabric', 'calendarSpeed']
     expect(fields).toEqual(expect.arrayContaining(features))
   })
+})
+
+test('only a pause excuses a missing tick, and each additional tick needs its own fire', () => {
+  const running = () => new Story().schedule('a', 1000).tick('a', 1000)
+  const paused = () => running().operate('schedule-pause')
+  const stories: [Story, RegExp][] = [
+    [paused().operate('schedule-resume').tick('a', 5000), /^$/],
+    [paused().operate('schedule-resume').tick('a', 5000, 7000), /6000 is missing/],
+    [paused().tick('a', 2000), /while it is paused/],
+    [paused().operate('fire').tick('a', 2000), /^$/],
+    [running().operate('schedule-pause', 'unknown').tick('a', 2000), /^$/],
+    [running().operate('fire').tick('a', 1500, 1600), /off schedule at 1600/],
+    [running().operate('fire').tick('a', 1500, 3000), /2000 is missing/],
+    [paused().operate('schedule-resume').schedule('a', pausedDueMs), /although it was resumed/],
+    [new Story().set('a', 'stored', 9000).operate('fire').fire('a'), /^$/],
+    [new Story().operate('fire').set('a', 'stored', 9000).fire('a'), /early/],
+  ]
+  for (const [{ history }, says] of stories)
+    expect(checkTimers(history, rightClocks).join()).toMatch(says)
 })

@@ -80,6 +80,12 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
     'timers cancel false': 10 * runs,
     'timers cancels after an event': 5 * runs,
     ...atLeastOnce('timers', [
+      ...[
+        'far timers fired',
+        'cancellations in transactions',
+        'schedule-pause true',
+        'schedule-resume true',
+      ],
       ...['cron ticks', 'skips', 'schedule unchanged', 'snapshots', 'copies for retention'],
       ...['timer unknown', 'schedule unknown', 'cancel unknown', 'transaction unknown'],
       ...['transaction stored', 'transaction refused', 'handler committed', 'corrected clocks'],

@@ -1,15 +1,17 @@
 // Judges the ticks of the schedules that one name has had. Each tick implies that the next one must follow, and the
 // acknowledgement of a definition names its first tick. These expected ticks are called promised. A promised tick may
-// be absent only if it may be skipped, or if the schedule may have ended before it. timer-rules.ts checks that ticks
+// be absent only if it may be skipped, or if the schedule may have ended or paused before it. timer-rules.ts checks that ticks
 // are not early, and that they stop when their schedule ends.
+import { pausedDueMs } from '@quorate/protocol/private'
 import {
-  mayRemove,
+  mayTakeEffect,
   type NameHistory,
   type Setting,
   type Sighting,
   type TickTimes,
   type TimerTerms,
 } from '../../simulator/checkers/timer-history.ts'
+import { between, checkPauses, type EventSpan, possiblePauses } from './pause-rules.ts'
 
 /** After an outage, only this many of a schedule's overdue ticks are written. */
 const overdueTicksMax = 1_000
@@ -22,10 +24,8 @@ interface PromisedTick {
 }
 
 /** A call that may have ended a schedule at some moment between two events. */
-interface Ending {
-  readonly fromAt: number
-  readonly toAt: number
-  /** The setting that replaces the schedule. It is absent for a cancel. */
+interface Ending extends EventSpan {
+  /** The setting that replaces the schedule. It is absent for a cancel or a pause. */
   readonly by?: Setting
 }
 
@@ -35,12 +35,18 @@ export function* checkTicks(history: NameHistory, terms: TimerTerms): Generator<
   const seen = sightings.filter(({ mark }) => timesOf.has(mark))
   const ticks = seen.filter(({ kind }) => kind === 'readable')
   const endings = endingsOf(history)
+  const isOnSchedule = ({ mark, timeMs }: Sighting): boolean =>
+    tickFrom(timeMs, timesOf.get(mark)!) === timeMs
+  yield* checkPauses(
+    history,
+    ticks,
+    isOnSchedule,
+    endings.filter(({ by }) => !by?.ticks),
+  )
   const promised: PromisedTick[] = []
   for (const [position, { mark, timeMs, seenAt }] of ticks.entries()) {
-    const { periodMs, phaseMs } = timesOf.get(mark)!
     const before = ticks[position - 1]
-    if (timeMs % periodMs !== phaseMs) yield `${mark} of ${name} ticks off schedule at ${timeMs}`
-    promised.push({ mark, timeMs: timeMs + periodMs, sinceAt: seenAt })
+    promised.push({ mark, timeMs: tickFrom(timeMs + 1, timesOf.get(mark)!), sinceAt: seenAt })
     if (before === undefined || timeMs > before.timeMs) continue
     // A schedule that is removed and set again starts from the current time, which a wrong clock can set back.
     const mayHaveRestarted = between(endings, before.seenAt, seenAt).some(({ by }) => !by?.ticks)
@@ -49,15 +55,16 @@ export function* checkTicks(history: NameHistory, terms: TimerTerms): Generator<
     yield `the tick of ${name} at ${timeMs} ${how}`
   }
   for (const { mark, call, receipt, ticks: times } of settings) {
-    if (times === undefined || receipt === undefined) continue
-    promised.push({ mark, timeMs: receipt.dueMs, sinceAt: call.beganAt })
+    if (times === undefined || receipt === undefined || receipt.dueMs === pausedDueMs) continue
+    promised.push({ mark, timeMs: tickFrom(receipt.dueMs, times), sinceAt: call.beganAt })
     if (terms.hasRightClocks && receipt.dueMs > receipt.arrivedMs + times.periodMs)
       yield `the tick of ${name} at ${receipt.dueMs - times.periodMs} is missing`
   }
   const written = new Set(ticks.map(({ mark, timeMs }) => `${mark} ${timeMs}`))
+  const breaks = [...endings, ...possiblePauses(history)]
   for (const promise of promised) {
     if (written.has(`${promise.mark} ${promise.timeMs}`)) continue
-    const missingMs = missingTick(promise, timesOf.get(promise.mark)!, seen, endings, terms)
+    const missingMs = missingTick(promise, timesOf.get(promise.mark)!, seen, breaks, terms)
     if (missingMs !== undefined) yield `the tick of ${name} at ${missingMs} is missing`
   }
 }
@@ -88,7 +95,7 @@ function missingTick(
 function endingsOf({ settings, cancels }: NameHistory): Ending[] {
   return [
     ...cancels
-      .filter(mayRemove)
+      .filter(mayTakeEffect)
       .map(({ beganAt, endedAt }) => ({ fromAt: beganAt, toAt: endedAt })),
     ...settings
       .filter(({ call }) => !call.isRefused)
@@ -96,6 +103,7 @@ function endingsOf({ settings, cancels }: NameHistory): Ending[] {
   ]
 }
 
-function between(endings: readonly Ending[], fromAt: number, toAt: number): Ending[] {
-  return endings.filter((ending) => ending.fromAt < toAt && ending.toAt > fromAt)
+/** Returns the first regular tick at or after this time. */
+function tickFrom(timeMs: number, { periodMs, phaseMs }: TickTimes): number {
+  return Math.ceil((timeMs - phaseMs) / periodMs) * periodMs + phaseMs
 }

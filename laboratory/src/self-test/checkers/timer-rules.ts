@@ -4,7 +4,7 @@
 
 import {
   type Cancel,
-  mayRemove,
+  mayTakeEffect,
   type NameHistory,
   never,
   type Setting,
@@ -13,6 +13,7 @@ import {
   type TimerHistory,
   type TimerTerms,
 } from '../../simulator/checkers/timer-history.ts'
+import { callsOf } from './pause-rules.ts'
 import { checkTicks } from './tick-rules.ts'
 
 /** Returns the violations that no later event can undo. */
@@ -33,9 +34,11 @@ export function missingTimers({ names }: TimerHistory): string[] {
   return [...names.values()].flatMap((history) => {
     const committed = history.settings.findLast(({ call }) => call.committedAt < never)
     const isExplained = (setting: Setting): boolean =>
+      setting.cancels ||
       history.sightings.some(
         ({ kind, mark }) => mark === setting.mark && (kind === 'pending' || !setting.ticks),
-      ) || history.cancels.some((each) => mayRemove(each) && each.endedAt > setting.call.beganAt)
+      ) ||
+      history.cancels.some((each) => mayTakeEffect(each) && each.endedAt > setting.call.beganAt)
     if (committed === undefined || lastSettings(history, never, never).some(isExplained)) return []
     return [`${committed.mark} of ${history.name} is committed, but neither fires nor is pending`]
   })
@@ -72,10 +75,11 @@ function lastSettings(history: NameHistory, fromAt: number, toAt: number): Setti
 function endOf(history: NameHistory, setting: Setting): { at: number; why: string } {
   const { isRefused, committedAt } = setting.call
   if (isRefused) return { at: 0, why: 'although its call was refused or aborted' }
+  if (setting.cancels) return { at: 0, why: 'although it is a cancellation' }
   const ends = [
     ...successors(history, setting).map((next) => ({
       at: storedAt(history, next),
-      why: `after ${next.mark} has replaced it`,
+      why: `after ${next.mark} has ${next.cancels ? 'cancelled' : 'replaced'} it`,
     })),
     ...history.cancels
       .filter(({ beganAt, result }) => beganAt > committedAt && typeof result === 'boolean')
@@ -110,6 +114,10 @@ function judgeTime(
   const { call, delayMs = 0, receipt, ticks } = setting
   if (kind === 'pending') return undefined
   if (firedAt(history, setting) < seenAt) return 'twice'
+  const wasFired = callsOf(history, 'fire').some(
+    ({ beganAt, endedAt }) => beganAt < seenAt && endedAt > call.beganAt,
+  )
+  if (wasFired && ticks === undefined) return undefined
   const dueMs = ticks === undefined ? (receipt?.dueMs ?? 0) : timeMs
   const askedMs = hasRightClocks && ticks === undefined ? call.beganMs + delayMs : 0
   const earlyMs = Math.max(dueMs, askedMs) - (trueMs + aheadMs)
@@ -126,14 +134,15 @@ function checkCancel(history: NameHistory, cancel: Cancel, terms: TimerTerms): s
   }
   const known = history.settings.findLast(({ call }) => call.committedAt < beganAt)
   if (known === undefined) return undefined
-  if (possible.some((setting) => firedAt(history, setting) < endedAt)) return undefined
+  if (possible.some((setting) => setting.cancels || firedAt(history, setting) < endedAt))
+    return undefined
   // A cancel also returns false if the timer that it has found is replaced before it can remove it.
   const mayReplace = ({ call, mark }: Setting): boolean =>
     call.committedAt > beganAt && possible.some((other) => other.mark !== mark)
   if (possible.some(mayReplace)) return undefined
   const mayBeForgotten = history.cancels.some(
     (other) =>
-      mayRemove(other) &&
+      mayTakeEffect(other) &&
       other.beganAt < endedAt &&
       possible.some(({ call }) => call.beganAt < other.endedAt),
   )

@@ -39,7 +39,7 @@ const farJumpMs = 30_000
 /** One seed in this many gets a cold start with a wrong clock. */
 const coldStartsEvery = 7
 
-const traffic: fc.Arbitrary<PlanTimers> = fc.record({
+const basicTraffic: fc.Arbitrary<PlanTimers> = fc.record({
   timerEveryMs: fc.constantFrom(150, 400),
   scheduleEveryMs: fc.constantFrom(700, 1_500),
   transactionEveryMs: fc.constantFrom(400, 900),
@@ -49,6 +49,15 @@ const traffic: fc.Arbitrary<PlanTimers> = fc.record({
   timeoutMs: fc.constantFrom(400, 1_500, 10_000),
   valueBytes: fc.constantFrom(32, 300),
 })
+
+/** One seed in this many has no far timers, cancellations in transactions or pauses, so that more ticks are demanded. */
+const unoperatedEvery = 5
+
+function trafficOf(seed: number, { settings }: Plan): fc.Arbitrary<PlanTimers> {
+  if (seed % unoperatedEvery === 0) return basicTraffic
+  const operateEveryMs = settings.calendarSpeed === undefined ? 800 : 20_000
+  return basicTraffic.map((timers) => ({ ...timers, operateEveryMs }))
+}
 
 /** The timers of a soak test. It has no transactions, because its fast wall clock would pass all their deadlines. */
 const ofSoakTest: Partial<PlanTimers> = {
@@ -89,6 +98,7 @@ export function lighter(plan: Plan): Plan {
 /** Returns the versions of `base` that also have timers. */
 export function withTimers(base: Plan, seed: number): fc.Arbitrary<Plan> {
   const plan = lighter(base)
+  const traffic = trafficOf(seed, plan)
   if (plan.settings.calendarSpeed !== undefined)
     return fc.noBias(traffic).map((timers) => ({ ...plan, timers: { ...timers, ...ofSoakTest } }))
   // The checkers of groups expect no group but their own, and those of combined plans need right clocks.

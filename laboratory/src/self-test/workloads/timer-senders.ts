@@ -1,9 +1,10 @@
 // Sets and cancels timers and schedules through the core of the real library, alone and in transactions, and records
 // each call in the history. timer-traffic.ts starts one sender in every client process.
 import type { Lease, PendingRecord, ProducerCore } from '@quorate/client/testing'
-import type { Decision, QuorateError } from '@quorate/protocol'
-import type { Recurrence, SendTerms } from '@quorate/protocol/private'
+import { apiSubject, type Decision, type QuorateError } from '@quorate/protocol'
+import { cancellingDueMs, type Recurrence, type SendTerms } from '@quorate/protocol/private'
 import type {
+  OperatorCall,
   Setting,
   TickTimes,
   TimerCall,
@@ -33,9 +34,11 @@ interface Definition {
   readonly ticks: TickTimes
 }
 
-type Draft = Omit<PendingRecord, 'settled'>
+type Draft = Omit<PendingRecord, 'settled'> & { readonly dueMs?: number }
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000]
+/** A far timer is due after this time or a multiple of it, which no run reaches. */
+export const farDelayMs: number = 1200 * dayMs
 /** Cron expressions with their ticks. They use UTC, so that a run does not depend on the machine's time zone data. */
 const minutely = [
   { cron: '* * * * *', periodMs: minuteMs, phaseMs: 0 },
@@ -99,7 +102,7 @@ export class TimerSender {
       return
     }
     const { delayMs = 0 } = this.#setTimer(name)
-    if (this.#below('race', 6) > 0) return
+    if (delayMs >= farDelayMs || this.#below('race', 6) > 0) return
     this.host.setTimer(() => this.cancel(name), delayMs / this.#speed + this.#below('late', raceMs))
   }
 
@@ -126,6 +129,29 @@ export class TimerSender {
     const target = { topic: timerTopicName, timer: name }
     this.#producer.cancellations.add(target, this.#plan.timeoutMs, (result) => {
       const outcome = typeof result === 'boolean' ? result : this.#outcomeOf(result)
+      ended(outcome)
+      end(String(outcome))
+    })
+  }
+
+  /** Pauses, resumes or fires a schedule, or fires a timer. The first schedule is never paused. */
+  operateAny(): void {
+    const way = this.#below('operate', 8)
+    const schedule = scheduleNames[this.#below('operated', scheduleNames.length)]!
+    if (way === 0 || (schedule === scheduleNames[0] && way > 1))
+      this.operate('fire', this.#timerName())
+    else if (way === 1) this.operate('fire', schedule)
+    else this.operate(way < 5 ? 'schedule-pause' : 'schedule-resume', schedule)
+  }
+
+  /** Makes the call once. It names the record by its `id` if that is given. */
+  operate(action: OperatorCall['action'], name: string, id?: string): void {
+    const ended = this.#history.operate(action, name)
+    const end = this.#begin(action, name)
+    const body = id === undefined ? { timer: name } : { id }
+    const options = { deadlineMs: this.#plan.timeoutMs, repeatable: false }
+    this.#core.call(apiSubject(action, timerTopicName), body, options, (error, reply) => {
+      const outcome = error ? this.#outcomeOf(error) : (reply as { found: boolean }).found
       ended(outcome)
       end(String(outcome))
     })
@@ -202,7 +228,8 @@ export class TimerSender {
       const call = this.#history.begin(`${lease.partition}@${lease.offset}`)
       const { setting, record } = this.#delayed(call, this.#timerName())
       const end = this.#begin('handler', `${setting.mark} ${setting.name}`)
-      consumer.settle(lease, { kind: 'ack', records: [record] }, (isCommitted) => {
+      const records = [record, ...this.#cancellations(call, setting.name)]
+      consumer.settle(lease, { kind: 'ack', records }, (isCommitted) => {
         this.#history.told(call, isCommitted ? 'committed' : 'unknown')
         end(isCommitted ? 'committed' : 'unknown')
       })
@@ -248,7 +275,7 @@ export class TimerSender {
     })
   }
 
-  /** Returns the records of a transaction: an event, a timer, and sometimes a delayed record without a name. */
+  /** Returns the records of a transaction: an event, a timer, and sometimes a cancellation or an unnamed delayed record. */
   #recordsOf(call: TimerCall): { records: Draft[]; name: string; about: string } {
     const [mark, name] = [this.#newMark(), this.#timerName()]
     this.#history.set({ call, name: `event ${mark}`, mark })
@@ -256,13 +283,28 @@ export class TimerSender {
     const names = this.#below('unnamed', 2) === 0 ? [name] : [name, undefined]
     const delayed = names.map((each) => this.#delayed(call, each))
     const records = [this.#record(mark, mark, undefined), ...delayed.map(({ record }) => record)]
+    records.push(...this.#cancellations(call, name))
     const marks = delayed.map(({ setting }) => setting.mark)
     return { records, name, about: [mark, ...marks, name].join(' ') }
   }
 
+  /** Sometimes returns the cancellation of a timer. It is never that of `ownName`, which the same call sets. */
+  #cancellations(call: TimerCall, ownName: string): Draft[] {
+    if (!this.#plan.operateEveryMs || this.#below('cancels', 2) > 0) return []
+    const timer = this.#timerName()
+    if (timer === ownName) return []
+    const { mark } = this.#history.set({ call, name: timer, mark: this.#newMark(), cancels: true })
+    this.#history.count('cancellations in transactions')
+    const record = this.#record(mark, timer, { timer, delay: { atMs: cancellingDueMs } })
+    return [{ ...record, value: encoder.encode(mark), dueMs: cancellingDueMs }]
+  }
+
   #delayed(call: TimerCall, timer: string | undefined): { setting: Setting; record: Draft } {
     const mark = this.#newMark()
-    const delayMs = this.#below('delay', this.#plan.delayMs + 1) * this.#speed
+    const isFar = Boolean(this.#plan.operateEveryMs) && this.#below('far', 12) === 0
+    const delayMs = isFar
+      ? farDelayMs * (1 + this.#below('years', 3))
+      : this.#below('delay', this.#plan.delayMs + 1) * this.#speed
     const isDated = this.#below('dated', 3) === 0
     const delay = isDated ? { atMs: call.beganMs + delayMs } : { afterMs: delayMs }
     const setting = this.#history.set({ call, name: timer ?? `record ${mark}`, mark, delayMs })

@@ -12,7 +12,13 @@ import { valueMark } from '../../simulator/history/values.ts'
 import type { Plan, Step } from '../../simulator/plan/plan.ts'
 import { checkTimers, missingTimers } from '../checkers/timer-rules.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
-import { type SenderCommons, scheduleNames, TimerSender, timerTopicName } from './timer-senders.ts'
+import {
+  farDelayMs,
+  type SenderCommons,
+  scheduleNames,
+  TimerSender,
+  timerTopicName,
+} from './timer-senders.ts'
 import type { Workload } from './workload.ts'
 
 /** The simulated time at which the cluster starts. It is 7 s before an even minute, so that cron schedules tick. */
@@ -56,7 +62,8 @@ export class TimerTraffic {
     this.#cluster = cluster
     this.#workload = workload
     workload.restartListeners.push((client) => this.#startIn(client))
-    cluster.timers.seen = ({ mark, ticks }, place) => {
+    cluster.timers.seen = ({ mark, ticks, delayMs = 0 }, place) => {
+      if (delayMs >= farDelayMs) cluster.timers.history.count('far timers fired')
       const timer = this.#commons.events.get(mark)
       const kind = ticks ? (ticks.periodMs % 60_000 === 0 ? 'cron ticks' : 'ticks') : 'fired'
       cluster.timers.history.count(timer === undefined ? kind : 'events')
@@ -141,7 +148,7 @@ export class TimerTraffic {
     return violations ?? ['a transaction does not end after a clock was corrected']
   }
 
-  /** Lists the pending records, and describes what the cluster and the clients still have to do. */
+  /** Lists the pending records, fires the far ones, and describes what the cluster and the clients still have to do. */
   #unfinished(): string[] {
     const { timers, plan } = this.#cluster
     const longestMs = plan.timers!.delayMs * (plan.settings.calendarSpeed ?? 1)
@@ -150,13 +157,21 @@ export class TimerTraffic {
     const [askedMs, answered] = [timers.trueMs, timers.history.list()]
     const listed = this.#ask<{ records: DelayedRecord[] }>('delayed', { limit: 1_000 })
     if (listed === undefined) return ['the pending timers cannot be listed']
-    const pending = listed.records.map(({ value = '', deliverAtMs: dueMs, schedule }) => ({
+    const pending = listed.records.map(({ id, value = '', deliverAtMs: dueMs, schedule }) => ({
+      id,
       mark: valueMark(value),
       dueMs,
       schedule,
     }))
     answered(pending)
-    const late = pending.flatMap(({ mark, dueMs, schedule }) => {
+    const [sender] = this.#senders.values()
+    const late = pending.flatMap(({ id, mark, dueMs, schedule }) => {
+      const { name, delayMs = 0 } = timers.history.settingOf(mark)!
+      // A far timer is fired, which shows that its record has survived retention.
+      if (delayMs >= farDelayMs && dueMs > askedMs + farDelayMs / 2) {
+        sender!.operate('fire', name, id)
+        return [`${mark} cannot be fired`]
+      }
       // Only a wrong clock can have put a due time further ahead than the longest delay.
       const isFarAhead = !termsOf(plan).hasRightClocks && dueMs > askedMs + longestMs
       return (schedule ? dueMs > askedMs : isFarAhead) ? [] : [`${mark} does not fire`]
@@ -180,6 +195,7 @@ export class TimerTraffic {
     every(plan.scheduleEveryMs * share, () => sender.changeSchedule())
     every(plan.transactionEveryMs * share, () => sender.sendTransaction())
     every(plan.halfEveryMs * share, () => sender.sendHalf())
+    every((plan.operateEveryMs ?? 0) * share, () => sender.operateAny())
     if (plan.relay > 0)
       sender.relay((partition, offset) => this.#eventPlaces.has(`${partition}@${offset}`))
   }

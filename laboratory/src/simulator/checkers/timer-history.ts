@@ -35,6 +35,8 @@ export interface Setting {
   readonly mark: string
   readonly delayMs?: number | undefined
   readonly ticks?: TickTimes | undefined
+  /** True for a cancellation in a transaction. It replaces a timer as any setting does, but must never be seen. */
+  readonly cancels?: true
   /** The due time in the acknowledgement of a send, and the true wall-clock time at which that arrived. */
   receipt?: { readonly dueMs: number; readonly arrivedMs: number }
 }
@@ -45,6 +47,11 @@ export interface Cancel {
   /** It stays `never` if the outcome is unknown, because the request may still take effect at any time. */
   endedAt: number
   result: boolean | 'unknown' | 'refused'
+}
+
+/** A call that pauses, resumes or fires. Its result says whether it has found the name. */
+export interface OperatorCall extends Cancel {
+  readonly action: 'schedule-pause' | 'schedule-resume' | 'fire'
 }
 
 /** A record that has become readable, or that the listing at the end of the run shows as pending. */
@@ -66,6 +73,7 @@ export interface NameHistory {
   readonly name: string
   readonly settings: Setting[]
   readonly cancels: Cancel[]
+  readonly operated: OperatorCall[]
   sightings: Sighting[]
 }
 
@@ -121,10 +129,30 @@ export class TimerHistory {
   cancel(name: string): (result: Cancel['result']) => void {
     const cancel: Cancel = { name, beganAt: this.#next(), endedAt: never, result: 'unknown' }
     this.#of(name).cancels.push(cancel)
-    return (result) => {
-      cancel.result = result
-      if (result !== 'unknown') cancel.endedAt = this.#next()
+    return (result) => this.#ended(cancel, result)
+  }
+
+  /** Works like `cancel`, for a call that pauses, resumes or fires. */
+  operate(action: OperatorCall['action'], name: string): (result: Cancel['result']) => void {
+    const call: OperatorCall = {
+      action,
+      name,
+      beganAt: this.#next(),
+      endedAt: never,
+      result: 'unknown',
     }
+    this.#of(name).operated.push(call)
+    return (result) => this.#ended(call, result)
+  }
+
+  #ended(call: Cancel, result: Cancel['result']): void {
+    call.result = result
+    if (result !== 'unknown') call.endedAt = this.#next()
+  }
+
+  /** Returns the first setting with this mark. */
+  settingOf(mark: string): Setting | undefined {
+    return this.#marks.get(mark)
   }
 
   /** Records that a record has become readable, and returns its setting. */
@@ -157,7 +185,13 @@ export class TimerHistory {
   }
 
   #of(name: string): NameHistory {
-    const known = this.names.get(name) ?? { name, settings: [], cancels: [], sightings: [] }
+    const known = this.names.get(name) ?? {
+      name,
+      settings: [],
+      cancels: [],
+      operated: [],
+      sightings: [],
+    }
     this.names.set(name, known)
     return known
   }
@@ -168,7 +202,7 @@ export class TimerHistory {
   }
 }
 
-/** Whether the cancel may have removed a timer. */
-export function mayRemove({ result }: Cancel): boolean {
+/** Whether the call may have found a timer and changed it. */
+export function mayTakeEffect({ result }: Cancel): boolean {
   return result === true || result === 'unknown'
 }

@@ -13,6 +13,11 @@ export const timerFields = {
   scheduleEveryMs: s.between(0, 60_000),
   transactionEveryMs: s.between(0, 60_000),
   halfEveryMs: s.between(0, 60_000),
+  /**
+   * The interval for pausing, resuming or firing. If it is given and not 0, some timers are also set years ahead, and
+   * some transactions cancel a timer.
+   */
+  operateEveryMs: s.optional(s.between(0, 60_000)),
   /** With 1, a group consumes the events of transactions, and its handler sets a timer together with each ack. */
   relay: s.between(0, 1),
   /** The maximum delay of a timer. Like the periods of schedules, it is multiplied by the plan's `calendarSpeed`. */
