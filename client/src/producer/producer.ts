@@ -195,7 +195,8 @@ export class Producer implements AsyncDisposable {
    * to repeat. Another definition replaces the schedule of that name, after any overdue ticks.
    *
    * Resolves with the time of the next tick as `deliverAt`, and with `duplicate: true` if nothing has changed. Rejects
-   * with QUORATE_INVALID_ARGUMENT if the expression or the time zone is invalid.
+   * with QUORATE_INVALID_ARGUMENT if the expression or the time zone is invalid. A schedule that an operator has paused
+   * stays paused, and its `deliverAt` is in the year 9999.
    *
    * @example
    * await producer.schedule(reports, {}, { timer: 'daily', cron: '30 2 * * *', timeZone: 'Europe/Berlin' })

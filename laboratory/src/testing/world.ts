@@ -7,6 +7,7 @@ import type { TopicSummary } from '@quorate/client'
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { delays } from '@quorate/node/partition/parts/delays'
 import { metadataKey, parseShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
+import { pausedDueMs } from '@quorate/protocol/private'
 import { SimulatedCluster } from '../simulator/cluster/cluster.ts'
 import { Damages } from '../simulator/cluster/damage.ts'
 import { dataFolder, type SimulatedNode } from '../simulator/cluster/simulated-node.ts'
@@ -329,7 +330,7 @@ export class World {
 
   /**
    * Returns the time until the next delayed record or tick is due, or infinity if there is none. It ignores overdue
-   * records, and partitions without a leader.
+   * records, paused schedules, and partitions without a leader.
    */
   nextDueInMs(): number {
     let leastMs = Number.POSITIVE_INFINITY
@@ -338,7 +339,8 @@ export class World {
         const nowMs = led.leadership.clusterTimeMs()
         const pending = led.leadership.machine.part(delays)
         led.visitDelayed((number, dueMs) => {
-          if (dueMs > nowMs && pending.get(number)) leastMs = Math.min(leastMs, dueMs - nowMs)
+          if (dueMs > nowMs && dueMs !== pausedDueMs && pending.get(number))
+            leastMs = Math.min(leastMs, dueMs - nowMs)
           return dueMs - nowMs < leastMs
         })
       }

@@ -4,7 +4,7 @@ import { remainingText } from '@quorate/cli/access/remaining-schedules'
 import type { ClientOptions } from '@quorate/cli/common/connection'
 import { chunksOf, encodeBundle, encodeWriteRequest } from '@quorate/protocol'
 import type { ListedSchedule } from '@quorate/protocol/private'
-import { noProducer } from '@quorate/protocol/private'
+import { cancellingDueMs, noProducer } from '@quorate/protocol/private'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { limits } from '../../src/limits/limits.ts'
 import { topicConfig } from '../../src/metadata/topic-config.ts'
@@ -155,7 +155,7 @@ test('pausing, firing and resuming through another node are audited', () => {
 
 test('a schedule from before feature level 7 gets the user who next sets it, who survives a restart', () => {
   rig = new RightsRig(1, { level: 6, levelMax: 6 }).lock()
-  rig.create('jobs')
+  const jobsId = rig.create('jobs')
   rig.leaderOf('jobs')
   const { name } = producerAt('n1')
   const id = set(rig.connect(name, 'n1'), 'größe')
@@ -168,6 +168,14 @@ test('a schedule from before feature level 7 gets the user who next sets it, who
   expect(rig.audit('change', { name, node: 'n1' })).toHaveLength(1)
   expect(stored()).not.toHaveProperty('setBy')
   expect(rig.owner.code('schedule-pause.jobs', { id })).toBe('QUORATE_UNSUPPORTED')
+  const far = { kind: 'check-delay', dueMs: rig.owner.call('clock').nowMs + 1e10 } as const
+  const [home, delay] = [
+    { topicId: jobsId, partition: 0 },
+    { dueMs: cancellingDueMs, timer: 'a' },
+  ]
+  expect(
+    rig.owner.transact(jobsId, far, { kind: 'hold', home, ...partOf(rig.newId()), delay }),
+  ).toEqual(['QUORATE_DELAY_TOO_LONG', 'QUORATE_OVERLOADED'])
   restart()
   expect(set(rig.connect(name, 'n1'), 'größe')).toBe(id)
   restart()

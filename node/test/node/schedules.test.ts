@@ -87,23 +87,22 @@ test('a far timer and a paused schedule keep no old segment, and survive a resta
   const disk = cluster.node('n1').disk.process()
   const folder = disk.listSync('/data/groups').find((name) => !name.startsWith('0-'))
   const segments = () =>
-    disk.listSync(`/data/groups/${folder}`).filter((name) => /\.(seg|log)$/.test(name))
-  let before: string[] = []
+    disk.listSync(`/data/groups/${folder}`).filter((name) => name.startsWith('seg-'))
   for (const round of [1, 2, 3]) {
     client.produce('jobs', 'other')
+    cluster.until('a segment is on disk', () => segments().length > 0)
+    const before = segments()
     cluster.pass(30_000)
     expect(replicaOf(client).startOffset).toBe(round)
-    expect(segments()).toHaveLength(1)
-    expect(segments()).not.toEqual(before)
-    before = segments()
+    expect(segments().filter((name) => before.includes(name))).toEqual([])
   }
   cluster.crash('n1', 'power')
   cluster.start('n1')
   cluster.untilReady()
   client = cluster.client('n1')
   const host = cluster.node('n1').host!
-  host.jumpWall(far.deliverAtMs - host.wallMs() - 3000)
-  cluster.pass(2000)
+  host.jumpWall(far.deliverAtMs - host.wallMs() - 11_000)
+  cluster.pass(10_000)
   expect(replicaOf(client).endOffset).toBe(3)
   cluster.pass(2000)
   expect(read(client, 3)).toMatchObject([{ value: 'far' }])

@@ -2,6 +2,7 @@
 import { cancellingDueMs } from '@quorate/protocol/private'
 import { expect, onTestFinished, test } from 'vitest'
 import { limits } from '../../src/limits/limits.ts'
+import { topicConfig } from '../../src/metadata/topic-config.ts'
 import { batchWith, HeldRig, half } from './held-rig.ts'
 
 const full = { error: 'QUORATE_HELD_FULL' }
@@ -73,4 +74,13 @@ test.each([
   expect([hold('c', timerOf('c')), commit('a')]).toMatchObject([full, 'committed'])
   wait()
   expect([rig.read().sort(), hold('c', timerOf('c'))]).toEqual([['a', 'd'], 'open'])
+})
+
+test('a full partition holds only a bounded number of cancellations', () => {
+  const { rig, cancel } = partition()
+  rig.topic = { config: { ...topicConfig({}), retentionBytes: 4 } }
+  const delay = { dueMs: cancellingDueMs, timer: 'a' }
+  const many = Array.from({ length: 1024 }, () => ({ ...half(rig.id(), ''), delay }))
+  expect(new Set(rig.transact(...many))).toEqual(new Set(['open']))
+  expect(cancel('more', 'a')).toMatchObject(full)
 })

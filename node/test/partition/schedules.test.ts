@@ -372,6 +372,29 @@ describe('pausing and firing', () => {
     expect(rig.ticks()).toEqual(['a@101', 'a@102'])
   })
 
+  test('firing is refused while the tick could not be written', () => {
+    const rig = new ScheduleRig()
+    rig.bundle([schedule('a')])
+    vi.spyOn(rig.led.leadership, 'wouldRefuse').mockReturnValue('backlog')
+    rig.run(1500)
+    expect(rig.transact(asked('fire'), asked('pause'))).toEqual([
+      { error: 'QUORATE_OVERLOADED', detail: 'backlog' },
+      'committed',
+    ])
+  })
+
+  test('resuming again repairs a schedule that was resumed under a wrong clock', () => {
+    const rig = new ScheduleRig()
+    rig.bundle([schedule('a')])
+    rig.transact(asked('pause'))
+    for (const byMs of [1e9, -1e9]) {
+      rig.shiftMs += byMs
+      rig.transact(asked('resume'))
+    }
+    rig.run(1500)
+    expect(rig.ticks()).toEqual(['a@101'])
+  })
+
   test('only 64 changes may be uncommitted', () => {
     const rig = new ScheduleRig()
     rig.bundle([schedule('a')])

@@ -60,6 +60,11 @@ export function* checkTicks(history: NameHistory, terms: TimerTerms): Generator<
     if (terms.hasRightClocks && receipt.dueMs > receipt.arrivedMs + times.periodMs)
       yield `the tick of ${name} at ${receipt.dueMs - times.periodMs} is missing`
   }
+  for (const { kind, mark, timeMs, trueMs } of terms.hasRightClocks ? seen : []) {
+    const latestMs = tickFrom(trueMs + 1, timesOf.get(mark)!)
+    if (kind === 'pending' && timeMs > latestMs && timeMs !== pausedDueMs)
+      yield `the tick of ${name} at ${latestMs} is missing`
+  }
   const written = new Set(ticks.map(({ mark, timeMs }) => `${mark} ${timeMs}`))
   const breaks = [...endings, ...possiblePauses(history)]
   for (const promise of promised) {

@@ -2,7 +2,7 @@
 // them, and asks the partition's leader. An attempt whose answer is missing is not repeated here, because firing a
 // schedule twice writes two ticks.
 
-import { QuorateError, type TransactResult } from '@quorate/protocol'
+import { carriedBy, QuorateError, type TransactResult } from '@quorate/protocol'
 import { invalid, s, timerName, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
@@ -12,6 +12,7 @@ import { required } from '../../observe/invariants.ts'
 import { handlerModule, type ReplyTask } from '../common/context.ts'
 import { callPeer, servedBy } from '../common/peer-calls.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
+import { shownError } from '../common/visibility.ts'
 import { type TransactContext, transactHere } from '../transactions/transact.ts'
 import { resolveDelayedId } from './delayed-id.ts'
 import { placeOfTimer, undecidedTimer } from './find-timer.ts'
@@ -64,9 +65,9 @@ function* reschedule(
       if (outcome.value.state !== 'undecided') return { found: outcome.value.state === 'done' }
       failure = undecidedTimer(request.topic, request.body.timer)
     } else {
-      const { code, detail } = outcome.error
+      const { code, detail } = carriedBy(outcome.error.code, outcome.error.detail)
       if (unanswered.has(code)) throw new QuorateError(code, detail, { outcome: 'unknown' })
-      if (!unreached.has(code)) throw outcome.error
+      if (!unreached.has(code)) throw shownError(context, request, new QuorateError(code, detail))
       failure = new QuorateError('QUORATE_NO_LEADER', `${request.topic}/${place.partition}`)
     }
   } while (yield* deadline.backOff(retryMs))

@@ -29,7 +29,7 @@ import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { invariant } from '../../observe/invariants.ts'
 import type { MayProduce } from '../../partition/checks/producer-members.ts'
-import { unlessDueInTime } from '../../partition/held/held-delay-rules.ts'
+import { clockErrorMs, unlessDueInTime } from '../../partition/held/held-delay-rules.ts'
 import type { HeldOperation, OtherPartitions, Transacted } from '../../partition/held/node-holds.ts'
 import { allRefused } from '../../partition/held/transact-queue.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
@@ -236,7 +236,7 @@ function ofClient(
   return { kind, id, others, batch, settle }
 }
 
-/** Cancellations are exempt from the limit on held bytes, so their batches must be small. They have only a key. */
+/** Cancellations can exceed the limit on held bytes, so their batches must be small. They have only a key. */
 const cancellationBytesMax = 512
 
 /** Throws if the batch has a delay and must not be held. The batch must be valid. */
@@ -261,7 +261,14 @@ function checkDelayed({ cluster }: TransactContext, { batch, delay }: HeldPart):
 function checkDelay(context: TransactContext, topicId: number, dueMs: number): TransactResult {
   const topic = context.metadata().topicById(topicId)
   if (topic === undefined) return { error: 'QUORATE_UNKNOWN_TOPIC' }
-  return unlessDueInTime(dueMs, context.held.clusterTimeMs()) ?? 'open'
+  const [nowMs, { retentionMs }] = [context.held.clusterTimeMs(), topic.config]
+  // An older leader would refuse the record after the consumer's database has committed.
+  const mayBeOlder = !context.cluster.level.has(timerControlLevel)
+  if (mayBeOlder && retentionMs >= 0 && dueMs - nowMs > retentionMs + clockErrorMs) {
+    const detail = `a delay beyond the topic's retention needs feature level ${timerControlLevel}; upgrade all nodes`
+    return { error: 'QUORATE_DELAY_TOO_LONG', detail }
+  }
+  return unlessDueInTime(dueMs, nowMs) ?? 'open'
 }
 
 /**

@@ -73,7 +73,7 @@ export class DueRecords {
       const detail = `a partition fires, pauses or resumes at most ${rescheduledMax} timers at a time`
       return { error: 'QUORATE_OVERLOADED', detail }
     }
-    return judgeReschedule(operation, draft, this.#leadership.clusterTimeMs(), (number, dueMs) => {
+    return judgeReschedule(operation, draft, this.#leadership, (number, dueMs) => {
       this.#rescheduled.push({ index: draft.index, number })
       if (operation.action === 'fire') this.#fired.set(operation, { number, dueMs })
     })

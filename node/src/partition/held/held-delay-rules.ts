@@ -21,7 +21,14 @@ import { freeName, nameDelayed } from './timer-rules.ts'
  * How far a due time may exceed the limit. The client computes it from an estimate of cluster time, and a
  * delay that equals the limit must not fail because that estimate is slightly ahead.
  */
-const clockErrorMs = 1000
+export const clockErrorMs = 1000
+
+/** While transactions hold fewer delayed records than this, a cancellation may exceed the partition's limits. */
+const exemptCancellationsMax = 1024
+
+export function hasRoomToCancel(draft: CompoundDraft): boolean {
+  return draft.part(heldDelays).size < exemptCancellationsMax
+}
 
 /** Returns an error if the due time is further ahead than a delay can be. `nowMs` is cluster time. */
 export function unlessDueInTime(dueMs: number, nowMs: number): TransactResult | undefined {
@@ -38,7 +45,7 @@ export function unlessDelayFits(
   draft: CompoundDraft,
   nowMs: number,
 ): TransactResult | undefined {
-  const refusal = unlessDueInTime(dueMs, nowMs)
+  const refusal = dueMs === cancellingDueMs ? undefined : unlessDueInTime(dueMs, nowMs)
   if (refusal !== undefined) return refusal
   const reserved = draft.part(heldDelays)
   const records = draft.part(delays).size + reserved.size

@@ -3,6 +3,7 @@
 
 import type { TransactResult } from '@quorate/protocol'
 import { pausedDueMs } from '@quorate/protocol/private'
+import type { LeaderContext } from '../leader/leader-service.ts'
 import { delays } from '../parts/delays.ts'
 import type { Schedule } from '../parts/held-change.ts'
 import { heldDelays } from '../parts/held-delays.ts'
@@ -16,14 +17,13 @@ import type { HoldRefusal } from './transaction-rules.ts'
 /** A schedule cannot be fired if its last tick lies further ahead than this, because its ticks only move forward. */
 const aheadMsMax = 5000
 
-/**
- * Decides the operation, whose type explains the verdicts. `nowMs` is cluster time. `changed` is called if the
- * operation has added a change to the draft.
- */
+type Leader = Pick<LeaderContext, 'clusterTimeMs' | 'storage' | 'wouldRefuse'>
+
+/** Decides the operation, whose type explains the verdicts. `changed` is called if it has added a change to the draft. */
 export function judgeReschedule(
   { action, target }: Reschedule,
   draft: CompoundDraft,
-  nowMs: number,
+  leader: Leader,
   changed: (number: number, dueMs: number) => void,
 ): TransactResult {
   if (typeof target === 'string' && draft.part(heldDelays).holdsName(target)) return 'open'
@@ -34,11 +34,11 @@ export function judgeReschedule(
   if (schedule === undefined && action !== 'fire') return 'unknown'
   const wasPaused = draft.part(schedules).isPaused(number)
   const isPaused = action === 'fire' ? wasPaused : action === 'pause'
-  if (action === 'fire' ? record.dueMs <= nowMs : isPaused === wasPaused) return 'committed'
-  const wanted = schedule === undefined ? nowMs : dueTimeAfter(action, schedule, nowMs)
+  const wanted = schedule ? dueTimeAfter(action, schedule, leader) : leader.clusterTimeMs()
   if (typeof wanted !== 'number') return wanted
-  // A schedule that is resumed may still have to write the tick for which it was fired.
-  const dueMs = action === 'pause' ? wanted : Math.min(wanted, record.dueMs)
+  // Only the start of a pause postpones anything. Otherwise a tick that is overdue or was fired would be lost.
+  const dueMs = isPaused && !wasPaused ? wanted : Math.min(wanted, record.dueMs)
+  if (dueMs === record.dueMs && isPaused === wasPaused) return 'committed'
   draft.add({ kind: 'reschedule', number, dueMs, isPaused })
   changed(number, dueMs)
   return 'committed'
@@ -47,14 +47,20 @@ export function judgeReschedule(
 function dueTimeAfter(
   action: Reschedule['action'],
   { recurrence, throughMs }: Schedule,
-  nowMs: number,
+  leader: Leader,
 ): number | HoldRefusal {
   if (action === 'pause') return pausedDueMs
+  const nowMs = leader.clusterTimeMs()
   if (!isValidRecurrence(recurrence, nowMs))
     return refusal("the leader does not know the schedule's time zone; set it with another zone")
   if (action === 'resume') return nextTickMs(recurrence, Math.max(nowMs, throughMs))
-  if (throughMs - nowMs <= aheadMsMax) return Math.max(nowMs, throughMs + 1)
-  return refusal("the schedule is ahead of the cluster's clock; cancel it and set it again")
+  if (throughMs - nowMs > aheadMsMax)
+    return refusal("the schedule is ahead of the cluster's clock; cancel it and set it again")
+  // The tick would wait as long as new records are refused, so tell the caller why it cannot run now.
+  const [error, detail] = [leader.storage.writable(), leader.wouldRefuse()]
+  if (error !== undefined) return { error }
+  if (detail !== undefined) return { error: 'QUORATE_OVERLOADED', detail }
+  return Math.max(nowMs, throughMs + 1)
 }
 
 function refusal(detail: string): HoldRefusal {

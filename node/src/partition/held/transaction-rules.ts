@@ -22,7 +22,7 @@ import { holds } from '../parts/holds.ts'
 import { isOutOfReach, type PassedDeadlines } from '../parts/passed-deadlines.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 import { heldBytesMax, heldBytesOf } from './held-bytes.ts'
-import { activateDelays, holdDelay, unlessDelayFits } from './held-delay-rules.ts'
+import { activateDelays, hasRoomToCancel, holdDelay, unlessDelayFits } from './held-delay-rules.ts'
 import type { HeldOperation } from './node-holds.ts'
 import { reportReplacement, type ScheduleAuthor } from './schedule-changes.ts'
 
@@ -85,14 +85,15 @@ export function judgeHold(
   // Dead letters may exceed the limit on held bytes if no other transaction is open. They have no sender that
   // could handle the error, and a refusal would block all later dead letters of their partition.
   const isOnlyMove = table.size === 0 && holdsLetters(readBatchHeader(batch))
-  // A cancellation is small and frees room, so a partition that is full of timers must accept it.
   const cancels = held.delay?.dueMs === cancellingDueMs
+  // A cancellation is small and frees room, so a partition that is full of timers must accept some.
+  const isExempt = cancels && hasRoomToCancel(draft)
   const refusal =
     unlessTopicOpen(draft) ??
     unlessRemembered(id, table) ??
     unlessTransactionFits(id, draft) ??
-    (cancels ? undefined : held.delay && unlessDelayFits(held.delay, draft, table.passed.nowMs)) ??
-    (isOnlyMove || cancels ? undefined : unlessBytesFit(batch, draft, config))
+    (isExempt ? undefined : held.delay && unlessDelayFits(held.delay, draft, table.passed.nowMs)) ??
+    (isOnlyMove || isExempt ? undefined : unlessBytesFit(batch, draft, config))
   if (refusal !== undefined) return refusal
   draft.add({ kind: 'hold', id, number: part, parts, owner, batch: changeBatch(batch) })
   holdDelay(held, draft)
