@@ -2,6 +2,7 @@
 // loads nothing that needs Node. It is not a public API, and any release may change it.
 export { backupGrant, grantRights, roles } from './access-bodies.ts'
 export { nearExpiry } from './certificate-life.ts'
+export { pausedDueMs } from './held-limits.ts'
 export { type HttpRouteId, httpApiPrefix, httpRoutes } from './http-routes.ts'
 export { kafkaTopicName } from './kafka-names.ts'
 export { type CommandFlags, commandWords, shellWord } from './shell.ts'

@@ -20,3 +20,6 @@ export const heldLimits = {
   /** The maximum size of a timer's name in UTF-8. */
   timerNameBytes: 256,
 } as const
+
+/** The due time of a paused schedule. It is the last day of the year 9999, which the dates of most languages can hold. */
+export const pausedDueMs: number = 253_402_214_400_000

@@ -211,7 +211,6 @@ export {
   idempotencyHashes,
   idempotencyKeyHash,
   partitionForIdempotency,
-  pausedDueMs,
   relativeDelay,
   type SendTerms,
   sizeOf,
@@ -293,6 +292,7 @@ export const tlsExporter = { label: 'EXPORTER-Channel-Binding', bytes: 32 } as c
 export { compactRecord } from './compact-record.ts'
 export { EncodedHeaders, headerCount, separateHeaders } from './encoded-headers.ts'
 export { withExpiry } from './expiry.ts'
+export { pausedDueMs } from './held-limits.ts'
 export type {
   KafkaCommit,
   KafkaGroupDescription,

@@ -31,9 +31,6 @@ export const delayMsMax: number = 3653 * 86_400_000
  */
 export const cancellingDueMs: number = Number.MAX_SAFE_INTEGER
 
-/** The due time of a paused schedule. It is the last day of the year 9999, which the dates of most languages can hold. */
-export const pausedDueMs: number = 253_402_214_400_000
-
 /** Converts the option `name` to milliseconds, or throws QUORATE_INVALID_ARGUMENT. */
 export type ToMs<Duration> = (name: string, duration: Duration) => number
 
