@@ -62,6 +62,14 @@ const changesAccess: Steps = {
   ...upgrade,
   QUORATE_UNKNOWN_OUTCOME: 'check whether the change took effect: quorate user ls',
 }
+
+/** `list` is the command that shows the effect. Repeating a command blindly could run a schedule twice. */
+function changesTimer(list: string): Steps {
+  const check = `check whether the command took effect before you repeat it: ${list}`
+  return { ...findTopic, ...upgrade, QUORATE_UNKNOWN_OUTCOME: check, QUORATE_TIMEOUT: check }
+}
+
+const changesSchedule = changesTimer('quorate schedule ls TOPIC')
 const stepsOf: Readonly<Record<string, Steps>> = {
   'quorate user add': changesAccess,
   'quorate user grant': changesAccess,
@@ -78,6 +86,11 @@ const stepsOf: Readonly<Record<string, Steps>> = {
   },
   'quorate cancel': { ...findTopic, ...upgrade },
   'quorate delayed ls': { ...findTopic, ...upgrade },
+  'quorate delayed fire': changesTimer('quorate delayed ls TOPIC'),
+  'quorate schedule ls': { ...findTopic, ...upgrade },
+  'quorate schedule pause': changesSchedule,
+  'quorate schedule resume': changesSchedule,
+  'quorate schedule run': changesSchedule,
   'quorate consume': upgrade,
   'quorate backup create': {
     ...upgrade,

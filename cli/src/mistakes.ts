@@ -23,6 +23,7 @@ const otherWords: Readonly<Record<string, string>> = {
   create: 'add',
   groups: 'group',
   consumer: 'group',
+  promote: 'fire',
   lag: 'describe',
   seek: 'reset',
   status: 'cluster status',
@@ -51,7 +52,7 @@ export function mistakeText(
   const unknown = /'(.*)'/.exec(text)?.[1] ?? ''
   const isAboutTimers = known.includes('delayed') && /^(?:timers?|schedules|cron)$/.test(unknown)
   if (isAboutTimers || words.at(-1) === 'schedule') {
-    return `unknown command '${unknown}'; set a timer or schedule with quorate produce --timer, list them with quorate delayed ls or quorate schedule ls, and cancel one with quorate cancel`
+    return `unknown command '${unknown}'; set a timer or schedule with quorate produce --timer, list them with quorate delayed ls or quorate schedule ls, and cancel one with quorate cancel; quorate schedule also has pause, resume and run`
   }
   const other = otherWords[unknown]
   const isThere = other !== undefined && known.includes(other.split(' ')[0]!)

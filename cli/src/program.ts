@@ -34,8 +34,8 @@ const topLevel: Readonly<Record<string, readonly TopLevelCommand[]>> = {
       'show what happened to a record',
       () => import('./records/trace.ts'),
     ],
-    ['delayed', 'list delayed records, timers and schedules', () => import('./records/delayed.ts')],
-    ['schedule', 'list the schedules of all topics', () => import('./records/schedule.ts')],
+    ['delayed', 'list or fire delayed records and timers', () => import('./records/delayed.ts')],
+    ['schedule', 'list, pause, resume or run schedules', () => import('./records/schedule.ts')],
     [
       'cancel [id]',
       'cancel a delayed record, timer or schedule',

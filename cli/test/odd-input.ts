@@ -85,7 +85,11 @@ export const beside: Readonly<Record<string, readonly string[]>> = {
   'quorate produce': ['orders', '--file', 'TEXT'],
   'quorate cancel': ['orders/0/h1-1'],
   'quorate delayed ls': ['orders'],
+  'quorate delayed fire': ['orders', '--timer', 'cart-17'],
   'quorate schedule ls': [],
+  'quorate schedule pause': ['orders', 'daily'],
+  'quorate schedule resume': ['orders', 'daily'],
+  'quorate schedule run': ['orders', 'daily'],
   'quorate consume': ['orders'],
   'quorate group describe': ['billing', '--inflight'],
   'quorate group reset': ['billing', 'orders', '--to', 'earliest'],
@@ -189,6 +193,13 @@ const folder: readonly Row[] = [
 
 /** `$'M\xfcller'`, as it comes from the shell. */
 const notUtf8 = (flag: string, value = 'M\ufffdller'): Row => [value, `${flag} is not UTF-8`]
+
+const scheduleName: readonly Row[] = [
+  ['', 'the argument <name> is empty'],
+  notUtf8('the name'),
+  ['x'.repeat(257), 'a name can have at most 256'],
+  ['cart 17/größe', accepted],
+]
 
 const moment: readonly Row[] = [
   ['yesterday', 'an age such as -1h or a time'],
@@ -563,6 +574,22 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   'quorate schedule ls --set-by': [
     ['', '--set-by is empty'],
     ['billing', accepted],
+  ],
+  'quorate schedule pause topic': topicName,
+  'quorate schedule pause name': scheduleName,
+  'quorate schedule resume topic': topicName,
+  'quorate schedule resume name': scheduleName,
+  'quorate schedule run topic': topicName,
+  'quorate schedule run name': scheduleName,
+  'quorate delayed fire topic': topicName,
+  'quorate delayed fire --id': [
+    ['', '--id is empty'],
+    ['orders/0/h1-1', 'either by --id ID or by --timer NAME'],
+  ],
+  'quorate delayed fire --timer': [
+    ['', '--timer is empty'],
+    notUtf8('--timer'),
+    ['cart 17/größe', accepted],
   ],
   'quorate delayed ls topic': topicName,
   'quorate delayed ls --id': [

@@ -91,6 +91,8 @@ describe('the command line', () => {
     ['quorate topic delete orders', 'use quorate topic rm'],
     ['quorate schedules', 'list them with quorate delayed ls or quorate schedule ls'],
     ['quorate schedule rm daily', 'cancel one with quorate cancel'],
+    ['quorate schedule trigger reports daily', 'also has pause, resume and run'],
+    ['quorate delayed promote reminders', 'use quorate delayed fire'],
     ['quorate timers', 'with quorate produce --timer'],
     ['quorate produce reports --timer daily --cron 30 2 * * *', 'put the expression in quotes'],
     ['quorate status', 'use quorate cluster status'],

@@ -1,17 +1,22 @@
 // `quorate delayed ls` lists the delayed records of a topic that have not been delivered yet, and its schedules.
+// `quorate delayed fire` delivers one of them now. Like `cancel`, it does not ask for confirmation.
 import type { DelayedRecord } from '@quorate/client'
 import { counted } from '@quorate/node/text/units'
+import { callOperation, parseDelayedId, timerName } from '@quorate/protocol/private'
 import { checkText, checkTopic, givenOnly, optionalWholeNumber } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, searchSettings, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
-import { type OutputRow, printList } from '../common/output.ts'
+import { type OutputRow, printList, printResult } from '../common/output.ts'
 import { scheduleText } from '../common/schedules.ts'
 import { keyText, printable, shortened, timeText } from '../common/text.ts'
 
-interface ListFlags extends ClientOptions {
+interface RecordFlags extends ClientOptions {
   readonly id?: string
   readonly timer?: string
+}
+
+interface ListFlags extends RecordFlags {
   readonly limit?: string
 }
 
@@ -28,6 +33,38 @@ export function define(delayed: CliCommand): void {
     .option('--limit <count>', 'list at most this many records (default: 100)')
     .example('quorate delayed ls reminders --limit 10')
     .action(runList)
+  delayed
+    .command('fire <topic>')
+    .clientOptions()
+    .description('deliver a timer or a delayed record now; fails if it has already been delivered')
+    .option('--id <id>', 'fire the record with this id')
+    .option('--timer <name>', 'fire the timer with this name; a schedule writes an additional tick')
+    .example('quorate delayed fire reminders --timer trial-42')
+    .action(runFire)
+}
+
+async function runFire(topic: string, options: RecordFlags): Promise<void> {
+  const { id, timer } = options
+  checkText('--id', id)
+  checkText('--timer', timer)
+  if ((id === undefined) === (timer === undefined))
+    throw new UsageError('name the record either by --id ID or by --timer NAME')
+  if (timer === undefined) parseDelayedId(id)
+  else timerName(timer)
+  await checkTopic(topic)
+  const body = givenOnly({ id, timer })
+  const { found } = await withClient(options, ({ admin }) =>
+    callOperation(admin, { verb: 'fire', topic, body }),
+  )
+  const what = printable(id ?? `${timer} in ${topic}`)
+  if (options.output !== 'table') printResult(options.output, { topic, ...body, found })
+  else if (found) process.stdout.write(`fired ${what}\n`)
+  if (found) return
+  const kind = id === undefined ? 'timer' : 'record'
+  process.stderr.write(
+    `${what} was not fired: it has already been delivered, or there is no such ${kind}\n`,
+  )
+  process.exitCode = 1
 }
 
 async function runList(topic: string, options: ListFlags): Promise<void> {
@@ -61,7 +98,7 @@ export function rowsFor(records: readonly DelayedRecord[]): (record: DelayedReco
     const text = valueBase64 === undefined ? (value ?? '') : `base64:${valueBase64}`
     return {
       id,
-      due: timeText(deliverAtMs),
+      due: schedule?.paused ? 'paused' : timeText(deliverAtMs),
       // A name is never shortened, because `cancel` needs all of it.
       ...(hasTimers && { timer: timer && printable(timer) }),
       ...(hasSchedules && {

@@ -1,7 +1,7 @@
 // Sets the named timer or the schedule of `quorate produce --timer`. A name stands for one record, so the command
 // reads its whole input first, and sends nothing unless that is exactly one record.
 import type { DelayedSendResult, Producer, Topic } from '@quorate/client'
-import { recurrenceOf, timerName } from '@quorate/protocol/private'
+import { pausedDueMs, recurrenceOf, timerName } from '@quorate/protocol/private'
 import { checkText, durationMs } from '../common/arguments.ts'
 import { UsageError } from '../common/errors.ts'
 import { type OutputFormat, printResult } from '../common/output.ts'
@@ -88,10 +88,13 @@ export function printTimer(
   // `produce` prints one line for each record in both JSON formats.
   printResult(format === 'table' ? format : 'jsonl', result, stored.id)
   if (format !== 'table') return
-  const [name, time] = [printable(timer.timer), timeText(stored.deliverAt.getTime())]
-  process.stderr.write(
-    'delay' in timer
-      ? `the timer ${name} is due at ${time}\n`
-      : `the next tick of the schedule ${name} is at ${time}\n`,
-  )
+  process.stderr.write(`${dueText(timer, stored.deliverAt.getTime())}\n`)
+}
+
+function dueText(timer: TimerSendOptions, dueMs: number): string {
+  const name = printable(timer.timer)
+  if ('delay' in timer) return `the timer ${name} is due at ${timeText(dueMs)}`
+  if (dueMs === pausedDueMs)
+    return `the schedule ${name} is set, but stays paused until you run quorate schedule resume`
+  return `the next tick of the schedule ${name} is at ${timeText(dueMs)}`
 }

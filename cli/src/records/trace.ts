@@ -90,7 +90,8 @@ export function pendingText({ id, timer, schedule }: RecordTrace, dueMs: number)
   if (schedule === undefined) return `${id}${name}: delayed until ${timeText(dueMs)}\n`
   const { lastTickMs } = schedule
   const last = lastTickMs === undefined ? '' : `, last tick ${timeText(lastTickMs)}`
-  return `${id}${name}: ${scheduleText(schedule)}\n  next tick ${timeText(dueMs)}${last}\n`
+  const next = schedule.paused ? 'paused' : `next tick ${timeText(dueMs)}`
+  return `${id}${name}: ${scheduleText(schedule)}\n  ${next}${last}\n`
 }
 
 function traceText(trace: RecordTrace): string {

@@ -175,11 +175,14 @@ test('a delayed record is cancelled by the id that was printed, and nothing is u
   expect([...lines.left]).toEqual([])
 })
 
-test('a schedule is set, listed and cancelled as its page says', async () => {
+test('a schedule is set, listed, paused, run and cancelled as its page says', async () => {
   const { lines, run } = reader('docs/guides/schedules.md')
   expect(await run('echo ')).toMatch(/^reports\/\d+\/h\S+$/m)
   expect(await run('quorate schedule ls')).toContain('daily-report')
   expect(await run('quorate delayed ls')).toMatch(/daily-report.*30 2 \* \* \*/)
+  expect(await run('quorate schedule pause')).toContain('paused daily-report')
+  expect(await run('quorate schedule run')).toContain('triggered daily-report')
+  expect(await run('quorate schedule resume')).toContain('resumed daily-report')
   expect(await run('quorate cancel')).toContain('cancelled')
   expect([...lines.left]).toEqual([])
 })

@@ -82,3 +82,33 @@ test('a timer is set, replaced by a schedule, looked up and cancelled by its nam
   expect(unknown).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('no such timer') })
   expect((await named(['delayed', 'ls', 'timers'])).stderr).toContain('has no pending timer')
 })
+
+test('a paused schedule is shown without a date, and only delayed fire delivers a timer', async () => {
+  const set = (value: string) => quorate('produce jobs --timer yearly --every 365d', value)
+  await Promise.all([set('old\n'), quorate('produce jobs --timer trial --delay 1h', 'over\n')])
+  expect((await quorate('schedule pause jobs yearly')).stdout).toBe('paused yearly in jobs\n')
+  const lists = ['schedule ls jobs', 'delayed ls jobs', 'trace jobs --timer yearly']
+  const shown = [await set('tick\n'), ...(await Promise.all(lists.map((line) => quorate(line))))]
+  for (const { stdout, stderr } of shown) {
+    expect(stdout + stderr).toContain('paused')
+    expect(stdout + stderr).not.toContain('9999-')
+  }
+  const refused = [
+    'schedule run jobs trial',
+    'schedule resume jobs trial',
+    'delayed fire jobs --timer other',
+  ]
+  expect(await Promise.all(refused.map((line) => quorate(line)))).toMatchObject(
+    ['no schedule named trial', 'no schedule named trial', 'no such timer'].map((text) => ({
+      exitCode: 1,
+      stdout: '',
+      stderr: expect.stringContaining(text),
+    })),
+  )
+  const [fired] = await Promise.all([
+    quorate('delayed fire jobs --timer trial -o json'),
+    quorate('schedule run jobs yearly'),
+  ])
+  expect(JSON.parse(fired.stdout)).toEqual({ topic: 'jobs', timer: 'trial', found: true })
+  expect((await quorate('consume jobs')).stdout.trim().split('\n').sort()).toEqual(['over', 'tick'])
+})
