@@ -176,6 +176,7 @@ export const views: Readonly<Record<string, string>> = {
   parked: '#/groups/analytics/parked',
   'dead-letters': '#/dead-letters',
   delayed: '#/delayed',
+  schedules: '#/schedules',
   transactions: '#/transactions',
   users: '#/users',
 }

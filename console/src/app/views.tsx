@@ -9,6 +9,7 @@ import { OverviewPage } from '../pages/overview/overview.tsx'
 import { RecordPage } from '../pages/records/record.tsx'
 import { DelayedPage } from '../pages/topics/delayed.tsx'
 import { TopicsPage } from '../pages/topics/list.tsx'
+import { SchedulesPage } from '../pages/topics/schedules.tsx'
 import { TopicPage } from '../pages/topics/topic.tsx'
 import { TransactionsPage } from '../pages/transactions.tsx'
 import { UserPage, UsersPage } from '../pages/users.tsx'
@@ -68,6 +69,7 @@ export const sections: readonly Section[] = [
   },
   { name: 'dead-letters', label: 'Dead letters', icon: 'inbox', view: () => <DeadLettersPage /> },
   { name: 'delayed', label: 'Delayed records', icon: 'clock', view: () => <DelayedPage /> },
+  { name: 'schedules', label: 'Schedules', icon: 'calendar', view: () => <SchedulesPage /> },
   {
     name: 'transactions',
     label: 'Transactions',

@@ -11,6 +11,7 @@ const paths = {
   groups: 'M3 12h6M9 12c4 0 3-7 7-7h5M9 12h12M9 12c4 0 3 7 7 7h5',
   inbox: 'M3 13l3-8h12l3 8v6H3zM3 13h5l1 3h6l1-3h5',
   clock: `${circle}M12 7v5l3 2`,
+  calendar: 'M4 5h16v15H4zM4 10h16M8 3v4M16 3v4',
   transactions: 'M4 8h15m-4-4 4 4-4 4M20 16H5m4-4-4 4 4 4',
   users: 'M12 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8zM4 20c1-4 4-5 8-5s7 1 8 5',
   playground: 'M9 3h6M10 3v6l-5 10a1.4 1.4 0 0 0 1.3 2h11.4a1.4 1.4 0 0 0 1.3-2L14 9V3M7.5 15h9',

@@ -445,6 +445,54 @@ describe('the console', needs('chromium'), () => {
     expect(await pending()).toEqual([])
   })
 
+  test('a user pauses a schedule, runs it once and resumes it', async () => {
+    const [jobs, timer] = [topic('jobs', { codec: 'text' }), '-<img src=x> größe']
+    const producer = shop.client.producer()
+    const ticks = async (value: string) =>
+      (await valuesOf('jobs')).filter((each) => each === value).length
+    await shop.client.admin.createTopic('jobs', { partitions: 1 })
+    // These schedules fill the first page of the API's list.
+    await Promise.all(
+      Array.from({ length: 500 }, (_, index) =>
+        producer.schedule(jobs, 'rare', { timer: `tenant-${index}`, every: '3650d' }),
+      ),
+    )
+    await producer.schedule(jobs, 'poll', { timer, every: '1s' })
+    await open('#/schedules')
+    await shows('Showing 50 of 502')
+    await page.getByLabel('Filter schedules').fill('GRÖ')
+    await shows(/^1 schedule$/)
+    expect(await page.locator('main img').count()).toBe(0)
+    await button('Pause').click()
+    expect(await confirm('Pause')).toBe(`quorate schedule pause -- jobs '${timer}'`)
+    const before = await ticks('poll')
+    // The ticks of this schedule show that the paused one would have ticked.
+    await producer.schedule(jobs, 'clock', { timer: 'clock', every: '1s' })
+    await link(timer).click()
+    await shows('Paused', rows('Delayed records'))
+
+    await open('#/schedules?state=paused')
+    await button('Run now').click()
+    await confirm('Run now')
+    await until('the other schedule has ticked twice', async () => (await ticks('clock')) >= 2)
+    expect(await ticks('poll')).toBe(before + 1)
+    await button('Resume').click()
+    await confirm('Resume')
+    await shows('No schedule matches the filter')
+    await until('the schedule ticks again', async () => (await ticks('poll')) > before + 1)
+    for (const name of [timer, 'clock']) await producer.cancel(jobs, { timer: name })
+  })
+
+  test('a user fires a timer, which is then delivered and no longer pending', async () => {
+    const jobs = topic('jobs', { codec: 'text' })
+    const { id } = await shop.client.producer().send(jobs, 'over', { timer: 'trial', delay: '1h' })
+    await open('#/topics/jobs/delayed?timer=trial')
+    await button('Fire now').click()
+    expect(await confirm('Fire now')).toBe(`quorate delayed fire jobs --id ${id}`)
+    await shows('No pending timer or schedule has this name')
+    expect((await valuesOf('jobs')).filter((value) => value === 'over')).toEqual(['over'])
+  })
+
   test('a user decides an unanswered half message', async () => {
     await open('#/transactions?state=unanswered')
     await shows('Unanswered', rows('Transactions'))
@@ -607,5 +655,14 @@ describe('the console', needs('chromium'), () => {
     await button('Cancel by name').click()
     await confirm('Cancel it')
     await shows('Cancelled cart-17.')
+
+    await open('#/schedules', origin)
+    for (const name of ['Run now', 'Pause'])
+      await until(`${name} is disabled`, () => button(name, rows('Schedules').first()).isDisabled())
+    expect(await statusOf('jobs/schedules/pause', { timer: 'tenant-0' })).toBe(403)
+    await page.getByLabel('Filter schedules').fill('reminders')
+    await button('Pause', rows('Schedules').filter({ hasText: 'new-year' })).click()
+    await confirm('Pause')
+    await shows('Paused', rows('Schedules'))
   })
 })

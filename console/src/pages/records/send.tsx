@@ -1,4 +1,5 @@
 // Sends one record or tombstone to a topic, or sets a timer or a schedule.
+import { pausedDueMs } from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { call } from '../../api/client.ts'
@@ -48,6 +49,7 @@ export function SendRecord({ topic, first = 'record' }: { topic: string; first?:
   const run = async (): Promise<VNode> => {
     const content = isTombstone ? { tombstone: true } : { value }
     const sent = await call('sendRecord', { topic, headers, ...content, ...terms })
+    if (sent.deliverAtMs === pausedDueMs) return <>The schedule is set, and stays paused.</>
     if (sent.offset === undefined)
       return (
         <>

@@ -1,4 +1,4 @@
-// Lists the delayed records, timers and schedules of a topic, and cancels them.
+// Lists the delayed records, timers and schedules of a topic, and fires or cancels them.
 
 import { durationText } from '@quorate/protocol/browser'
 import type { DelayedRecord, TopicUsage } from '@quorate/protocol/private'
@@ -7,7 +7,7 @@ import { useState } from 'preact/hooks'
 import { call } from '../../api/client.ts'
 import { useUsage } from '../../api/listings.ts'
 import { usePagedLoad } from '../../api/paged.ts'
-import { useCancelRefusal } from '../../api/rights.ts'
+import { useTimerRefusal } from '../../api/rights.ts'
 import { counted } from '../../text/format.ts'
 import { command } from '../../text/shell.ts'
 import { visible } from '../../text/user-text.ts'
@@ -20,6 +20,7 @@ import { go, href } from '../../ui/location.ts'
 import { Await, Empty } from '../../ui/states.tsx'
 import { type Column, figureColumn, More, Table, valueColumn } from '../../ui/table.tsx'
 import { SendRecord } from '../records/send.tsx'
+import { ChangeSchedule, PausedBadge, ScheduleRule, TimeCell } from './schedules.tsx'
 
 interface TopicProps {
   readonly topic: string
@@ -78,7 +79,7 @@ export function DelayedPage(): VNode {
 
 export function DelayedRecords({ topic, refusal }: TopicProps): VNode {
   const timer = useQuery('timer') || undefined
-  const cancelRefusal = useCancelRefusal(topic)
+  const timerRefusal = useTimerRefusal(topic)
   const { loaded, more } = usePagedLoad(
     `${topic}/${timer ?? ''}`,
     50,
@@ -107,7 +108,7 @@ export function DelayedRecords({ topic, refusal }: TopicProps): VNode {
                   rows={records}
                   keyOf={({ id }) => id}
                   rowsAtOnce={Number.POSITIVE_INFINITY}
-                  columns={columnsFor(records, cancelRefusal)}
+                  columns={columnsFor(records, timerRefusal)}
                 />
                 <More
                   note={`Showing the next ${counted(records.length, 'record')}`}
@@ -124,7 +125,7 @@ export function DelayedRecords({ topic, refusal }: TopicProps): VNode {
 
 function TimerForm({ topic, refusal, found }: TopicProps & { found: string | undefined }): VNode {
   const [timer, setTimer] = useState(found ?? '')
-  const cancelRefusal = useCancelRefusal(topic)
+  const timerRefusal = useTimerRefusal(topic)
   const submit = (event: Event): void => {
     event.preventDefault()
     go(href(['topics', topic, 'delayed'], { timer }))
@@ -143,7 +144,7 @@ function TimerForm({ topic, refusal, found }: TopicProps & { found: string | und
       </button>
       {/* A user who may produce but not consume sees no rows, and can cancel only here. */}
       <ActionButton
-        refusal={cancelRefusal}
+        refusal={timerRefusal}
         disabled={timer === ''}
         opens={<CancelTimer topic={topic} timer={timer} />}
       >
@@ -166,16 +167,10 @@ const scheduleColumn: Column<DelayedRecord> = {
   title: 'Schedule',
   cell: ({ schedule }) => {
     if (schedule === undefined) return <None />
-    const { cron = '', timeZone = '', everyMs, ttlMs, lastTickMs, setBy } = schedule
+    const { ttlMs, lastTickMs, setBy } = schedule
     return (
       <>
-        {everyMs === undefined ? (
-          <>
-            <Bytes text={cron} base64={undefined} length={60} /> in <UserText text={timeZone} />
-          </>
-        ) : (
-          `Every ${durationText(everyMs)}`
-        )}
+        <ScheduleRule {...schedule} />
         <div class="muted">
           {lastTickMs === undefined ? (
             'No tick yet'
@@ -184,8 +179,8 @@ const scheduleColumn: Column<DelayedRecord> = {
               Last tick <Time ms={lastTickMs} />
             </>
           )}
-          {ttlMs !== undefined && `, time to live ${durationText(ttlMs)}`}
-          {setBy !== undefined && `, set by ${setBy}`}
+          {ttlMs !== undefined && <div>Time to live {durationText(ttlMs)}</div>}
+          {setBy !== undefined && <div>Set by {setBy}</div>}
         </div>
       </>
     )
@@ -199,14 +194,8 @@ function columnsFor(
   return [
     {
       title: 'Due',
-      cell: ({ deliverAtMs }) => (
-        <>
-          <Time ms={deliverAtMs} />
-          <div class="muted">
-            <Time ms={deliverAtMs} isRelative />
-          </div>
-        </>
-      ),
+      cell: ({ deliverAtMs, schedule }) =>
+        schedule?.paused ? <PausedBadge /> : <TimeCell ms={deliverAtMs} />,
     },
     {
       // The name of a timer is its key, so one column shows both.
@@ -226,23 +215,79 @@ function columnsFor(
     {
       title: 'Actions',
       kind: 'controls',
-      cell: ({ topic, id, timer, deliverAtMs }) => (
-        <ActionButton
-          class="small"
-          refusal={refusal}
-          opens={
-            timer === undefined ? (
-              <CancelRecord topic={topic} id={id} dueMs={deliverAtMs} />
-            ) : (
-              <CancelTimer topic={topic} timer={timer} id={id} />
-            )
-          }
-        >
-          Cancel
-        </ActionButton>
+      cell: ({ topic, id, timer, schedule, deliverAtMs }) => (
+        <div class="row">
+          <ActionButton
+            class="small"
+            refusal={refusal}
+            opens={
+              schedule !== undefined && timer !== undefined ? (
+                <ChangeSchedule action="run" topic={topic} timer={timer} id={id} />
+              ) : (
+                <FireRecord topic={topic} timer={timer} id={id} dueMs={deliverAtMs} />
+              )
+            }
+          >
+            {schedule ? 'Run now' : 'Fire now'}
+          </ActionButton>
+          <ActionButton
+            class="small"
+            refusal={refusal}
+            opens={
+              timer === undefined ? (
+                <CancelRecord topic={topic} id={id} dueMs={deliverAtMs} />
+              ) : (
+                <CancelTimer topic={topic} timer={timer} id={id} />
+              )
+            }
+          >
+            Cancel
+          </ActionButton>
+        </div>
       ),
     },
   ]
+}
+
+interface FireProps {
+  readonly topic: string
+  readonly id: string
+  readonly timer: string | undefined
+  readonly dueMs: number
+}
+
+/** Fires only the record that a row shows, and not a newer timer that has taken its name. */
+function FireRecord({ topic, id, timer, dueMs }: FireProps): VNode {
+  const kind = timer === undefined ? 'delayed record' : 'timer'
+  const run = async (): Promise<VNode> => {
+    const { found } = await call('fireDelayed', { topic, id })
+    if (!found)
+      throw new Error(
+        `Nothing was fired, because the ${kind} has already been delivered or no longer exists.`,
+      )
+    return (
+      <>
+        Fired <UserText text={timer ?? id} />.
+      </>
+    )
+  }
+  return (
+    <ActionDialog
+      title={`Fire a ${kind} now`}
+      confirm="Fire now"
+      isFinal
+      command={command('delayed fire', [topic], { '--id': id })}
+      run={run}
+    >
+      <p>
+        The {kind}{' '}
+        <code>
+          <UserText text={timer ?? id} />
+        </code>{' '}
+        is due <Time ms={dueMs} isRelative />. If you fire it, it will be delivered now instead.
+      </p>
+    </ActionDialog>
+  )
 }
 
 /** With `id`, it cancels only the timer that a row shows, and not a newer one that has taken its name. */
