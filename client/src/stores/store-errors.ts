@@ -2,9 +2,28 @@
 import { QuorateError } from '@quorate/protocol'
 import { shown } from '../common/arguments.ts'
 
+/** The fields in which drivers and ORMs say what has failed. */
+interface WrappedError {
+  readonly code?: unknown
+  readonly cause?: unknown
+  /** TypeORM keeps the driver's error here. */
+  readonly driverError?: unknown
+  /** Prisma 7 replaces the driver's error by a description, whose `originalCode` is the SQLSTATE. */
+  readonly meta?: { readonly driverAdapterError?: { readonly cause?: unknown } }
+  readonly originalCode?: unknown
+  /** For a broken socket, that description has only a `kind`. */
+  readonly kind?: unknown
+}
+
+function causeOf(error: unknown): unknown {
+  const { cause, driverError, meta } = (error ?? {}) as WrappedError
+  return cause ?? driverError ?? meta?.driverAdapterError?.cause
+}
+
 /** Returns the code of a driver's error, such as an SQLSTATE or `ECONNREFUSED`, or an empty string. */
 export function codeOf(error: unknown): string {
-  const code = (error as { code?: unknown } | null | undefined)?.code
+  const { originalCode, code: ownCode } = (error ?? {}) as WrappedError
+  const code = originalCode ?? ownCode
   return typeof code === 'string' ? code : ''
 }
 
@@ -57,15 +76,24 @@ export function ended(): QuorateError {
 
 /** Returns the error and its causes, the outermost first. */
 export function causesOf(error: unknown, depth = 0): unknown[] {
-  const hasCause = error instanceof Error && error.cause !== undefined && depth < 4
-  return hasCause ? [error, ...causesOf(error.cause, depth + 1)] : [error]
+  const cause = depth < 4 ? causeOf(error) : undefined
+  return cause === undefined ? [error] : [error, ...causesOf(cause, depth + 1)]
+}
+
+/** Whether `error` reports the driver's error `cause`, as it is or wrapped by a query builder or an ORM. */
+export function isCausedBy(error: unknown, cause: unknown): boolean {
+  return causesOf(error).some((each) => {
+    const { originalCode, kind } = (each ?? {}) as WrappedError
+    const isSocketError = kind === 'ConnectionClosed' || kind === 'SocketTimeout'
+    return each === cause || originalCode === codeOf(cause) || isSocketError
+  })
 }
 
 /** Whether the error is a serialisation failure or a deadlock, even if a query builder has wrapped it. */
 export function isConflict(error: unknown, depth = 0): boolean {
-  if (!(error instanceof Error) || depth > 4) return false
+  if (error === undefined || depth > 4) return false
   if (error instanceof QuorateError && error.code !== 'QUORATE_TRANSACTION_ABORTED') return false
-  return ['40001', '40P01'].includes(codeOf(error)) || isConflict(error.cause, depth + 1)
+  return ['40001', '40P01'].includes(codeOf(error)) || isConflict(causeOf(error), depth + 1)
 }
 
 /**

@@ -145,8 +145,14 @@ export interface TableSettings {
   readonly expiry: RowExpiry
 }
 
-export function tableSettings(call: string, options: StoreOptions, parts: 1 | 2): TableSettings {
-  checkOptions(call, options, { table: true, keep: true })
+/** Validates a store's options. `ownOptions` names those that only this kind of store has. */
+export function tableSettings(
+  call: string,
+  options: StoreOptions,
+  parts: 1 | 2,
+  ownOptions: Readonly<Record<string, true>> = {},
+): TableSettings {
+  checkOptions(call, options, { table: true, keep: true, ...ownOptions })
   const name = options.table ?? 'quorate_once'
   const names = typeof name === 'string' ? name.split('.') : ['']
   if (names.length > parts || !names.every((each) => /^[A-Za-z_]\w{0,62}$/.test(each))) {

@@ -4,6 +4,7 @@ import type { QuorateError } from '@quorate/protocol'
 import { aborted, codeOf, lasting } from '../store-errors.ts'
 
 export const sqlStates = {
+  activeTransaction: '25001',
   readOnly: '25006',
   /** PostgreSQL answers every statement with this state once the transaction has failed. */
   inFailedTransaction: '25P02',

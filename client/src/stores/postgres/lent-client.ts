@@ -4,7 +4,7 @@
 import { invalid, shown } from '../../common/arguments.ts'
 import { unlessAborted } from '../caller.ts'
 import { guarded } from '../guarded.ts'
-import { aborted, causesOf, codeOf, ended } from '../store-errors.ts'
+import { aborted, causesOf, codeOf, ended, isCausedBy } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 import { refusedControl } from '../transaction-control.ts'
 import type { PoolClient, PostgresConnection } from './connection.ts'
@@ -60,16 +60,18 @@ export class LentClient {
 
   /** Throws a more precise error if `error` was caused by the server or by an earlier failed statement. */
   #throwCause(error: unknown): void {
+    // A TerminalError or RetryAfterError is kept, because the work threw it deliberately.
+    const isVerdict = verdicts.includes((error as Error | undefined)?.name ?? '')
+    const codes = causesOf(error).map(codeOf)
+    // Prisma 8 notices a lost connection by itself, and then sends no statement that could fail.
+    if (!isVerdict && codes.includes('DRIVER.NOT_CONNECTED')) this.#connection.throwIfLost()
     if (this.#failure === undefined) return
     const { sql, error: cause } = this.#failure
-    // Search the causes, because query builders wrap the driver's error. A TerminalError or RetryAfterError
-    // is kept, because the work threw it deliberately.
-    const causes = causesOf(error)
-    if (causes.includes(cause) && !verdicts.includes((error as Error).name)) {
+    if (!isVerdict && isCausedBy(error, cause)) {
       if (serverTrouble.test(codeOf(cause))) throw aborted('PostgreSQL', cause)
       this.#connection.throwIfLost()
     }
-    if (!causes.slice(0, 2).map(codeOf).includes(inFailedTransaction)) return
+    if (!codes.slice(0, 2).includes(inFailedTransaction)) return
     throw aborted(
       `PostgreSQL cannot commit, because ${shown(sql)} failed earlier in the transaction`,
       cause,

@@ -3,7 +3,7 @@
 // inserted the same key. No session state outlasts a transaction, as PgBouncer requires.
 
 import { QuorateError } from '@quorate/protocol'
-import { invalid, shown } from '../../common/arguments.ts'
+import { invalid, isGiven, shown } from '../../common/arguments.ts'
 import type { StoreCaller } from '../caller.ts'
 import { publicStore } from '../public-store.ts'
 import { SqlStore } from '../sql-store.ts'
@@ -31,12 +31,16 @@ import {
 import { findId, idQuery, readId } from './database-id.ts'
 import { sqlStates, stateOf } from './failures.ts'
 import { beginHeartbeat, LentClient } from './lent-client.ts'
+import { type Orm, type OrmTransaction, ormTransaction, runInOrm } from './orm.ts'
 
 /** A `Pool` of the `pg` package, or an object with the same `connect` method. */
 export interface PostgresPool<PoolClient> {
   connect(): Promise<PoolClient>
   connect(callback: (...results: never[]) => void): void
 }
+
+/** Keeps the expected type of a store from deciding `Tx`. The built-in `NoInfer` needs TypeScript 5.4. */
+type NoInference<Type> = [Type][Type extends unknown ? 0 : never]
 
 /**
  * Creates a store on a PostgreSQL pool. Pass it to `client.consume`, `client.producer` or
@@ -55,22 +59,26 @@ export interface PostgresPool<PoolClient> {
  *   await tx.query('insert into invoices (order_id) values ($1)', [value.id])
  * })
  */
-export function postgresStore<PoolClient>(
+export function postgresStore<PoolClient, Tx = PoolClient>(
   pool: PostgresPool<PoolClient>,
-  options: StoreOptions = {},
-): DatabaseStore<PoolClient> {
+  options: StoreOptions & {
+    /**
+     * Makes `tx` the transaction object of an ORM. Pass a `PrismaClient` whose adapter uses `pool`, a `DataSource`
+     * of TypeORM, or, for Prisma 8, `(pg) => postgres({ contract, pg })`.
+     */
+    readonly orm?: Orm<PoolClient, Tx>
+  } = {},
+): DatabaseStore<NoInference<Tx>> {
   if (typeof pool?.connect !== 'function') {
     // Do not show a string, because it may be a URL with a password.
     const given = typeof pool === 'string' ? 'a string' : shown(pool)
     throw invalid(`postgresStore: pool is ${given}, not a Pool of pg`)
   }
-  const table = new PostgresTable(
-    pool as unknown as Pool,
-    tableSettings('postgresStore', options, 2),
-  )
+  const settings = tableSettings('postgresStore', options, 2, { orm: true })
+  const table = new PostgresTable(pool as unknown as Pool, settings, options.orm)
   const told = Number((pool as { options?: { max?: unknown } }).options?.max)
   const size = Math.max(1, (told || storeLimits.poolConnections) - storeLimits.freeConnections)
-  return publicStore(new SqlStore(table, pool, size)) as DatabaseStore<PoolClient>
+  return publicStore(new SqlStore(table, pool, size)) as DatabaseStore<NoInference<Tx>>
 }
 
 interface ClaimedRow extends StoreRow {
@@ -102,15 +110,17 @@ const refusedCommit = /^(?:22|23|42|P0|40(?!003))/
 const given = 'signature, result, xmin::text as writer'
 const values = `($1, $2, $3, now(), clock_timestamp() + $4::float8 * interval '1 millisecond')`
 
-class PostgresTable implements StoreTable<PoolClient> {
+class PostgresTable implements StoreTable<unknown> {
   readonly #pool: Pool
   readonly #settings: TableSettings
+  readonly #orm: OrmTransaction | undefined
   /** The table's qualified name. It is undefined until the table is found, and after it was dropped. */
   #table: string | undefined
 
-  constructor(pool: Pool, settings: TableSettings) {
+  constructor(pool: Pool, settings: TableSettings, orm: unknown) {
     this.#pool = pool
     this.#settings = settings
+    this.#orm = isGiven(orm) ? ormTransaction(orm as Orm<PoolClient, unknown>, pool) : undefined
   }
 
   id(caller: StoreCaller): Promise<string> {
@@ -119,7 +129,7 @@ class PostgresTable implements StoreTable<PoolClient> {
 
   async once(
     entry: StoreEntry,
-    steps: OnceSteps<PoolClient>,
+    steps: OnceSteps<unknown>,
     caller: StoreCaller,
   ): Promise<StoreResult> {
     const end = await this.#connected(caller, (connected) => this.#run(connected, entry, steps))
@@ -165,7 +175,7 @@ class PostgresTable implements StoreTable<PoolClient> {
   async #run(
     connected: Connected,
     entry: StoreEntry,
-    steps: OnceSteps<PoolClient>,
+    steps: OnceSteps<unknown>,
   ): Promise<StoreResult | Unanswered> {
     const { connection, table } = connected
     await this.#sweep(connected)
@@ -177,7 +187,9 @@ class PostgresTable implements StoreTable<PoolClient> {
     let { writer } = claimed
     let result: string
     try {
-      result = await new LentClient(connection).run(steps.work)
+      result = await new LentClient(connection).run((tx) =>
+        this.#orm ? runInOrm(this.#orm, tx, steps.work, connection.caller.signal) : steps.work(tx),
+      )
       if (result !== '' || keepMs !== null || steps.fenceKey !== undefined) {
         const row = { ...entry, result, keepMs, fenceKey: steps.fenceKey }
         writer = await keepResult(connection, table, row, claimed.session)
