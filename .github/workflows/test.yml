@@ -54,6 +54,7 @@ jobs:
       - run: .ci/install generators
       - run: .ci/install helm
       - run: .ci/install site
+      - run: .ci/install frameworks
       - run: npm ci
       - run: .ci/install kafka
       - run: .ci/install ruff

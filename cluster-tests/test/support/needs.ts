@@ -104,6 +104,10 @@ const prerequisites = {
     isMet: () => existsSync(resolve(import.meta.dirname, '../../../site/node_modules/vitepress')),
     advice: "The generator of the manual's site is not installed. Run .ci/install site.",
   },
+  frameworks: {
+    isMet: () => existsSync(resolve(import.meta.dirname, '../../frameworks/node_modules/prisma')),
+    advice: 'The ORMs and web frameworks are not installed. Run .ci/install frameworks.',
+  },
   runtimes: {
     isMet: () => Object.values(runtimeCommands).every((command) => existsSync(command)),
     advice: 'Bun, Deno and Node 20.0 are not installed. Run .ci/install runtimes.',
