@@ -39,9 +39,22 @@ export interface PostgresPool<PoolClient> {
   connect(callback: (...results: never[]) => void): void
 }
 
-/** Keeps the expected type of a store from deciding `Tx`. The built-in `NoInfer` needs TypeScript 5.4. */
-type NoInference<Type> = [Type][Type extends unknown ? 0 : never]
-
+/**
+ * Creates a store on a PostgreSQL pool, whose `tx` is the transaction object of an ORM. `orm` is a `PrismaClient`
+ * whose adapter uses `pool`, a `DataSource` of TypeORM, or, for Prisma 8, `(pg) => postgres({ contract, pg })`.
+ * A transaction that the work nests in `tx` is a savepoint. Otherwise the store behaves as it does without `orm`.
+ *
+ * @example
+ * const prisma = new PrismaClient({ adapter: new PrismaPg(pool) })
+ * const store = postgresStore(pool, { orm: prisma, table: 'quorate_store.once' })
+ * await client.consume(orders, { group: 'billing', store }, async ({ value }, tx) => {
+ *   await tx.invoice.create({ data: { orderId: value.id } })
+ * })
+ */
+export function postgresStore<PoolClient, Tx>(
+  pool: PostgresPool<PoolClient>,
+  options: StoreOptions & { readonly orm: Orm<PoolClient, Tx> },
+): DatabaseStore<Tx>
 /**
  * Creates a store on a PostgreSQL pool. Pass it to `client.consume`, `client.producer` or
  * `runOnce`. The store creates its table on first use, and leaves two connections of the pool free
@@ -59,16 +72,14 @@ type NoInference<Type> = [Type][Type extends unknown ? 0 : never]
  *   await tx.query('insert into invoices (order_id) values ($1)', [value.id])
  * })
  */
-export function postgresStore<PoolClient, Tx = PoolClient>(
+export function postgresStore<PoolClient>(
   pool: PostgresPool<PoolClient>,
-  options: StoreOptions & {
-    /**
-     * Makes `tx` the transaction object of an ORM. Pass a `PrismaClient` whose adapter uses `pool`, a `DataSource`
-     * of TypeORM, or, for Prisma 8, `(pg) => postgres({ contract, pg })`.
-     */
-    readonly orm?: Orm<PoolClient, Tx>
-  } = {},
-): DatabaseStore<NoInference<Tx>> {
+  options?: StoreOptions,
+): DatabaseStore<PoolClient>
+export function postgresStore(
+  pool: PostgresPool<unknown>,
+  options: StoreOptions & { readonly orm?: unknown } = {},
+): DatabaseStore<unknown> {
   if (typeof pool?.connect !== 'function') {
     // Do not show a string, because it may be a URL with a password.
     const given = typeof pool === 'string' ? 'a string' : shown(pool)
@@ -78,7 +89,7 @@ export function postgresStore<PoolClient, Tx = PoolClient>(
   const table = new PostgresTable(pool as unknown as Pool, settings, options.orm)
   const told = Number((pool as { options?: { max?: unknown } }).options?.max)
   const size = Math.max(1, (told || storeLimits.poolConnections) - storeLimits.freeConnections)
-  return publicStore(new SqlStore(table, pool, size)) as DatabaseStore<NoInference<Tx>>
+  return publicStore(new SqlStore(table, pool, size))
 }
 
 interface ClaimedRow extends StoreRow {
