@@ -30,6 +30,7 @@ const slowFiles: readonly string[] = [
   'cluster-tests/test/full/process/power-cut.test.ts',
   'cluster-tests/test/full/process/doctor.test.ts',
   'cluster-tests/test/full/process/shop.test.ts',
+  'cluster-tests/test/full/process/frameworks.test.ts',
   'cluster-tests/test/full/process/kafka-clients.test.ts',
   'cluster-tests/test/full/process/kafka-connect.test.ts',
   'cluster-tests/test/full/process/kafka-exactly-once.test.ts',
