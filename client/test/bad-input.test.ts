@@ -149,7 +149,7 @@ const calls: Readonly<Record<string, Call>> = {
   postgresStore: {
     run: method(() => library, 'postgresStore', [{ connect() {} }]),
     arguments: [['pool', '']],
-    options: { table: 'text null', keep: 'number fraction null' },
+    options: { table: 'text null', keep: 'number fraction null', orm: 'null function' },
   },
   sqliteStore: {
     run: method(() => library, 'sqliteStore', [{ exec() {}, prepare() {} }]),
