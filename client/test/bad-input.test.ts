@@ -146,10 +146,15 @@ const calls: Readonly<Record<string, Call>> = {
     run: method(() => library, 'withTombstones', [library.topic('orders')]),
     arguments: [['topic', '']],
   },
+  // The real `send` checks the other arguments, which node/test/transactions/delays.test.ts covers.
+  cancelTimer: {
+    run: method(() => library, 'cancelTimer', [() => {}, orders, { timer: 'a' }]),
+    arguments: [['send', 'function']],
+  },
   postgresStore: {
     run: method(() => library, 'postgresStore', [{ connect() {} }]),
     arguments: [['pool', '']],
-    options: { table: 'text null', keep: 'number fraction null', orm: 'null function' },
+    options: { table: 'text null', orm: 'null function', keep: 'number fraction null' },
   },
   sqliteStore: {
     run: method(() => library, 'sqliteStore', [{ exec() {}, prepare() {} }]),

@@ -150,7 +150,7 @@ export function tableSettings(
   call: string,
   options: StoreOptions,
   parts: 1 | 2,
-  ownOptions: Readonly<Record<string, true>> = {},
+  ownOptions: Readonly<Record<string, 'exact'>> = {},
 ): TableSettings {
   checkOptions(call, options, { table: true, keep: true, ...ownOptions })
   const name = options.table ?? 'quorate_once'

@@ -85,7 +85,7 @@ export function postgresStore(
     const given = typeof pool === 'string' ? 'a string' : shown(pool)
     throw invalid(`postgresStore: pool is ${given}, not a Pool of pg`)
   }
-  const settings = tableSettings('postgresStore', options, 2, { orm: true })
+  const settings = tableSettings('postgresStore', options, 2, { orm: 'exact' })
   const table = new PostgresTable(pool as unknown as Pool, settings, options.orm)
   const told = Number((pool as { options?: { max?: unknown } }).options?.max)
   const size = Math.max(1, (told || storeLimits.poolConnections) - storeLimits.freeConnections)
