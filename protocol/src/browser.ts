@@ -7,6 +7,7 @@ export { type HttpRouteId, httpApiPrefix, httpRoutes } from './http-routes.ts'
 export { kafkaTopicName } from './kafka-names.ts'
 export { type CommandFlags, commandWords, shellWord } from './shell.ts'
 export {
+  deletesData,
   isIgnoredOption,
   type TopicOption,
   topicOptionList,

@@ -314,7 +314,7 @@ export { RecordIndex } from './record-index.ts'
 export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'
 export { encodeSettleRanges } from './settle-codec.ts'
 export { type CommandFlags, commandWords, shellLine, shellWord } from './shell.ts'
-export { isIgnoredOption, topicOptionText } from './topic-options.ts'
+export { deletesData, isIgnoredOption, topicOptionText, withoutDataLoss } from './topic-options.ts'
 export {
   counted,
   durationText,

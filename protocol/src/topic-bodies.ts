@@ -136,18 +136,20 @@ export interface CreateRequest extends TopicOptionValues, Shape<typeof placement
 const createFields = { ...placementFields, ...requestOptionFields }
 export const createRequest = request<CreateRequest>(createFields, 'CreateRequest')
 
-const growthFields = {
+const alterFields = {
   /** The new number of partitions, which cannot be lower than the current one. Keys move to other partitions. */
   partitions: optional(refined(count, { checkSpelling: false })),
   /** Adds the partitions even if the topic remembers idempotency keys or is used by clients of an earlier release. */
   force: optional(refined(flag, { checkSpelling: false })),
+  /** Skips each change of an option that can delete data, such as a shorter retention. Needs feature level 7. */
+  keepData: optional(refined(flag, { checkSpelling: false })),
 }
 /** A request to change a topic. A field that is left out keeps its value. */
 export interface AlterRequest
   extends Omit<CreateRequest, 'partitions'>,
-    Shape<typeof growthFields> {}
+    Shape<typeof alterFields> {}
 export const alterRequest = request<AlterRequest>(
-  { replicas: optional(count), ...requestOptionFields, ...growthFields },
+  { replicas: optional(count), ...requestOptionFields, ...alterFields },
   'AlterRequest',
 )
 

@@ -204,6 +204,7 @@ export const topicOptions = {
     kind: 'duration',
     min: 0,
     max: 3650 * dayMs,
+    lowerDeletes: true,
     default: dayMs,
     level: kafkaLevel,
     description: 'how long compaction keeps a tombstone, which is a record with a key and no value',
@@ -214,6 +215,7 @@ export const topicOptions = {
     kind: 'duration',
     min: 0,
     max: 3650 * dayMs,
+    lowerDeletes: true,
     default: 0,
     level: kafkaLevel,
     description: 'age below which compaction keeps every record',
@@ -246,6 +248,31 @@ export function topicOption<Name extends TopicOptionName>(
   name: Name,
 ): Required<TopicOptionValues>[Name] {
   return (values[name] ?? topicOptions[name].default) as Required<TopicOptionValues>[Name]
+}
+
+/** Returns true if changing the option from one value to the other may delete data. */
+export function deletesData(
+  option: TopicOption,
+  from: string | number,
+  to: string | number,
+): boolean {
+  if (option.kind === 'choice')
+    return from !== to && option.keepingChoices?.includes(String(from)) === true
+  const limit = (value: string | number): number =>
+    value === unlimited ? Number.POSITIVE_INFINITY : Number(value)
+  return option.lowerDeletes === true && limit(to) < limit(from)
+}
+
+/** Returns those of `changes` that cannot delete data from a topic that has the options `current`. */
+export function withoutDataLoss(
+  current: TopicOptionValues,
+  changes: TopicOptionValues,
+): TopicOptionValues {
+  return collectTopicOptions((option) => {
+    const to = changes[option.name]
+    const from = topicOption(current, option.name)
+    return to === undefined || deletesData(option, from, to) ? undefined : to
+  })
 }
 
 /** Returns the feature level that a cluster needs for these options. */

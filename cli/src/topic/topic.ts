@@ -12,6 +12,7 @@ import type {
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { counted, roughSizeText, topicOptionText } from '@quorate/node/text/units'
 import {
+  deletesData,
   isIgnoredOption,
   OffsetGaps,
   type TopicOption,
@@ -375,14 +376,8 @@ function reduction(
   const from = before[option.name] ?? option.default
   const to = settings[option.clientName]
   if (to === undefined || to === from) return undefined
-  const deletes =
-    option.kind === 'choice'
-      ? option.keepingChoices?.includes(String(from))
-      : option.lowerDeletes &&
-        typeof to === 'number' &&
-        option.name in before &&
-        (from === unlimited || to < Number(from))
-  if (!deletes) return undefined
+  if (option.kind !== 'choice' && !(option.name in before)) return undefined
+  if (!deletesData(option, from, to === 'unlimited' ? unlimited : to)) return undefined
   const text = (value: number | string): string =>
     topicOptionText(option, value).replace(/(?<=\d)m$/, ' min')
   return `${option.flag.slice(2)} from ${text(from)} to ${text(to)}`

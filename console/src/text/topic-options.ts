@@ -17,19 +17,6 @@ export function optionValue(option: TopicOption, text: string): string | number 
   return value >= option.min && value <= option.max ? value : undefined
 }
 
-/** Returns true if changing the option from one value to the other may delete data. */
-export function deletesData(
-  option: TopicOption,
-  from: string | number,
-  to: string | number,
-): boolean {
-  if (option.kind === 'choice')
-    return from !== to && option.keepingChoices?.includes(String(from)) === true
-  const limit = (value: string | number): number =>
-    value === unlimited ? Number.POSITIVE_INFINITY : Number(value)
-  return option.lowerDeletes === true && limit(to) < limit(from)
-}
-
 /** Returns a label such as "Retention bytes". */
 export function optionLabel({ flag }: TopicOption): string {
   return flag.charAt(2).toUpperCase() + flag.slice(3).replaceAll('-', ' ')

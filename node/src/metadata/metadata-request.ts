@@ -3,7 +3,13 @@
 // replica goes on which node, and with which id.
 
 import { QuorateError, validTopicName } from '@quorate/protocol'
-import { levelOfOptions, s, type ValueOf, validated } from '@quorate/protocol/private'
+import {
+  levelOfOptions,
+  s,
+  type ValueOf,
+  validated,
+  withoutDataLoss,
+} from '@quorate/protocol/private'
 import {
   accessLevel,
   backlogLevel,
@@ -67,6 +73,8 @@ const alterRequest = withKind('alter-topic', {
   name: text,
   replicas: s.optionalOrUndefined(s.count),
   config: topicOptionsSchema,
+  /** Skips the changes that can delete data. Needs feature level 7. */
+  keepData: s.optionalOrUndefined(s.oneOf(true)),
 })
 
 const growRequest = withKind('grow-topic', {
@@ -238,7 +246,10 @@ function removal(request: DeleteTopicRequest, state: MetadataState): DeleteTopic
   return { kind: 'close-topic', requestId: id, topicId: topic.id }
 }
 
-function alterTopic({ name, ...request }: AlterTopicRequest, state: MetadataState): AlterTopic {
+function alterTopic(
+  { name, keepData, ...request }: AlterTopicRequest,
+  state: MetadataState,
+): AlterTopic {
   const topic = state.topics.get(state.topicIds.get(name) ?? 0)
   if (topic === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', name)
   // Internal topics need all their records. For example, a dead letter must not replace an older one with its key.
@@ -246,7 +257,8 @@ function alterTopic({ name, ...request }: AlterTopicRequest, state: MetadataStat
     const detail = `${name} is an internal topic, so it cannot be compacted; its cleanup policy must be delete`
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
   }
-  return { ...request, topicId: topic.id, config: alteredConfig(topic.config, request.config) }
+  const changes = keepData ? withoutDataLoss(topic.config, request.config) : request.config
+  return { ...request, topicId: topic.id, config: alteredConfig(topic.config, changes) }
 }
 
 function createTopic(

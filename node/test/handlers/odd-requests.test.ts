@@ -46,7 +46,7 @@ type JsonRequests = {
     'reversible' | 'withCounts'
   >
 } & {
-  alter: Omit<RequestOf<'alter'>, 'partitions' | 'force'>
+  alter: Omit<RequestOf<'alter'>, 'partitions' | 'force' | 'keepData'>
   route: Omit<RequestOf<'route'>, 'partition'>
 }
 

@@ -1,12 +1,17 @@
 // The dialogs that create, alter, grow and delete a topic.
 import type { TopicSummary } from '@quorate/protocol'
-import { type TopicOption, topicOptionList, topicOptionText } from '@quorate/protocol/browser'
+import {
+  deletesData,
+  type TopicOption,
+  topicOptionList,
+  topicOptionText,
+} from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { allPages, call } from '../../api/client.ts'
 import { counted, formatBytes, sentence } from '../../text/format.ts'
 import { command } from '../../text/shell.ts'
-import { deletesData, optionLabel, optionValue } from '../../text/topic-options.ts'
+import { optionLabel, optionValue } from '../../text/topic-options.ts'
 import { ActionDialog } from '../../ui/action.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
 import { go, href } from '../../ui/location.ts'

@@ -40,7 +40,7 @@ function* handleCreate(context: Context, request: ApiRequest<'create'>): ReplyTa
 
 function* handleAlter(context: Context, request: ApiRequest<'alter'>): ReplyTask<'alter'> {
   const { topic: name, body } = request
-  const { partitions, force, ...settings } = body
+  const { partitions, force, keepData, ...settings } = body
   const isAltered = Object.keys(settings).length > 0
   if (!isAltered && partitions === undefined) {
     const options = ['partitions', 'replicas', ...topicOptionList.map((option) => option.name)]
@@ -52,7 +52,9 @@ function* handleAlter(context: Context, request: ApiRequest<'alter'>): ReplyTask
       ? undefined
       : yield* topicToGrow(context, name, partitions, force === true)
   const { replicas, ...config } = settings
-  if (isAltered) yield* applyChange(context, { kind: 'alter-topic', name, config, replicas })
+  if (keepData) yield* reachLevel(context, kafkaLevel)
+  const change = { name, config, replicas, ...(keepData && { keepData }) }
+  if (isAltered) yield* applyChange(context, { kind: 'alter-topic', ...change })
   if (grown !== undefined && partitions !== undefined) yield* grow(context, grown, partitions)
   return summaryNow(context, name)
 }
