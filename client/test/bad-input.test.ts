@@ -328,6 +328,11 @@ const calls: Readonly<Record<string, Call>> = {
       ...alterable,
     },
   },
+  'Admin.declareTopic': {
+    run: admin('declareTopic', ['made']),
+    arguments: names,
+    options: { partitions: wholes, allowDataLoss: 'null true', ...alterable },
+  },
   'Admin.alterTopic': {
     run: (rig, given, options = {}) => {
       // Something is to change also when the odd value counts as left out.

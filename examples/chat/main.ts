@@ -6,7 +6,7 @@ import { Person } from './person.ts'
 
 const chat = topic('chat', { codec: 'text' })
 const client = await connect(servers)
-await client.admin.createTopic(chat, { partitions: 1 })
+await client.admin.declareTopic(chat, { partitions: 1 })
 // Wait until the new topic has a leader. A plain NATS request would give up too soon.
 await client.admin.offsets(chat, { at: 'latest' })
 

@@ -17,7 +17,7 @@ const count = (where: string) =>
 const purchases = topic<string>('purchases')
 const client = await connect(servers)
 // One partition is one queue: first come, first served.
-await client.admin.createTopic(purchases, { partitions: 1 })
+await client.admin.declareTopic(purchases, { partitions: 1 })
 
 // The rate is that of the whole group, however many processes run this.
 const store = sqliteStore(openDatabase('shop.db'))

@@ -24,7 +24,7 @@ const rows = () =>
     .map((row) => row['order_id'])
 
 const client = await connect(servers)
-await client.admin.createTopic(payments, { partitions: 1 })
+await client.admin.declareTopic(payments, { partitions: 1 })
 const delivered: string[] = []
 await client.consume(payments, { group: 'shipping' }, ({ value }) => delivered.push(value.order))
 const held = async () => (await client.admin.listTransactions()).length

@@ -11,7 +11,7 @@ interface Line {
 const [room = 'lobby', name = 'ada'] = process.argv.slice(2)
 const chat = topic<Line>('chat', { key: (line) => line.room })
 const client = await connect(process.env['QUORATE_SERVER'] ?? 'nats://127.0.0.1:4222')
-await client.admin.createTopic(chat, { ifNotExists: true })
+await client.admin.declareTopic(chat)
 const producer = client.producer()
 const lines = client.stream(chat, { key: room })
 

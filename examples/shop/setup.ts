@@ -15,5 +15,5 @@ for (const sql of [
 
 await using client = await connect(servers)
 for (const topic of [orders, timeouts, reports]) {
-  await client.admin.createTopic(topic, { ifNotExists: true })
+  await client.admin.declareTopic(topic)
 }

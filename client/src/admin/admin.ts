@@ -67,6 +67,7 @@ import {
   listDeadLetters,
   takeDeadLetters,
 } from './dead-letters.ts'
+import { declareTopic } from './declare-topic.ts'
 import { type ListDelayedOptions, listDelayed } from './delayed.ts'
 import {
   byName,
@@ -86,7 +87,13 @@ import {
   selectionOf,
 } from './selection.ts'
 import { listParked, runSelection } from './selection-run.ts'
-import { alterable, checkUnderstood, type TopicSettings, topicRequest } from './topic-settings.ts'
+import {
+  alterable,
+  checkSame,
+  checkUnderstood,
+  type TopicSettings,
+  topicRequest,
+} from './topic-settings.ts'
 import { awaitUpgrade, findOrCreate, matchingTopics, partitionsOf } from './topics.ts'
 import { findTraced, type TraceOptions } from './trace.ts'
 import { checkTransaction, decideTransaction, listTransactions } from './transactions.ts'
@@ -98,6 +105,12 @@ export interface CreateTopicOptions extends CallSettings, TopicSettings {
    * QUORATE_TOPIC_EXISTS if a setting that you gave differs from the topic's. Default: false.
    */
   readonly ifNotExists?: boolean
+}
+
+/** Options of `admin.declareTopic`. In an existing topic, settings that you leave out keep their current values. */
+interface DeclareTopicOptions extends CallSettings, TopicSettings {
+  /** Also makes the changes that can delete data, such as a shorter retention. Default: false. */
+  readonly allowDataLoss?: boolean
 }
 
 /** Options of `admin.alterTopic`. Settings that you leave out keep their current values. */
@@ -228,11 +241,32 @@ export class Admin {
     const rest =
       'idempotencyWindowMs' in request ? await awaitUpgrade(this.#core, options) : options
     const reply = await (ifNotExists
-      ? findOrCreate(this.#core, name, request, rest)
+      ? findOrCreate(this.#core, name, request, rest, (found) => {
+          checkSame(found, request, options)
+          return found
+        })
       : adminCall(this.#core, { verb: 'create', topic: name, body: request }, rest))
     this.#core.topicCreated(name)
     checkUnderstood(reply, request)
     return reply
+  }
+
+  /**
+   * Creates a topic or brings the given settings up to date, and resolves with all its settings. Every instance of a
+   * service can call it at startup, and it is safe to repeat after an error.
+   *
+   * An existing topic keeps its `partitions` and `replicas`. Unless you set `allowDataLoss`, it also keeps each
+   * setting whose change could delete data, such as a longer `retention`. The call then emits a warning, and succeeds.
+   *
+   * @example
+   * await client.admin.declareTopic(orders, { partitions: 12, retention: '30d' })
+   */
+  async declareTopic(topic: TopicName, settings: DeclareTopicOptions = {}): Promise<TopicSummary> {
+    const name = topicName(topic)
+    checkOptions('declareTopic', settings, { ...callSettings, ...alterable, allowDataLoss: true })
+    const request = topicRequest(settings)
+    const allowDataLoss = flag('allowDataLoss', settings.allowDataLoss) === true
+    return declareTopic(this.#core, { name, settings, request, allowDataLoss })
   }
 
   /**

@@ -13,7 +13,7 @@ import { checkOneOf, invalid, isGiven, shown, wholeNumber } from '../common/argu
 import { type Duration, durationMs, durationText } from '../common/duration.ts'
 import type { KnownOptions } from '../common/options.ts'
 
-/** The settings of a topic, as `createTopic` and `alterTopic` take them. */
+/** The settings of a topic, as `createTopic`, `declareTopic` and `alterTopic` take them. */
 export interface TopicSettings {
   /** The number of partitions, from 1 to 1,024. It can be raised later, but not lowered. Default: 6. */
   readonly partitions?: number
@@ -127,21 +127,21 @@ function inRange(
   )
 }
 
-/**
- * Throws QUORATE_TOPIC_EXISTS if the existing topic is being deleted, or differs from the request. `settings` is what
- * the request was made from, so that the error can use the program's own names and units.
- */
-export function checkSame(
+/** A setting in which a topic differs from a request. Both values are written as in a program. */
+interface Difference {
+  readonly name: string
+  readonly wanted: string
+  readonly actual: string
+}
+
+/** `settings` is what the request was made from, so that the result can use the program's own names and units. */
+function differencesOf(
   found: TopicSummary,
   request: CreateRequest,
   settings: TopicSettings,
-): void {
-  if (found.closing) {
-    const detail = `${found.topic} is closing; you can reuse its name when the deletion is complete`
-    throw new QuorateError('QUORATE_TOPIC_EXISTS', detail)
-  }
+): Difference[] {
   const has = { unsettled: 'keep', ...found }
-  const differences = (Object.keys(request) as (keyof CreateRequest)[])
+  return (Object.keys(request) as (keyof CreateRequest)[])
     .filter((field) => has[field] !== request[field])
     .map((field) => {
       const option = topicOptionList.find(({ name }) => name === field)
@@ -153,14 +153,34 @@ export function checkSame(
         actual: literal(writtenLike(given, has[field], option)),
       }
     })
-  if (differences.length === 0) return
+}
+
+/** Says how the topic differs from the request, or returns undefined if it does not. */
+export function differenceText(
+  found: TopicSummary,
+  request: CreateRequest,
+  settings: TopicSettings,
+): string | undefined {
+  const differences = differencesOf(found, request, settings)
   const list = differences.map(({ name, actual, wanted }) => `${name} ${actual}, not ${wanted}`)
+  return list.length === 0 ? undefined : `${found.topic} has ${list.join('; ')}`
+}
+
+/** Throws QUORATE_TOPIC_EXISTS if the existing topic differs from the request. */
+export function checkSame(
+  found: TopicSummary,
+  request: CreateRequest,
+  settings: TopicSettings,
+): void {
+  const text = differenceText(found, request, settings)
+  if (text === undefined) return
+  const differences = differencesOf(found, request, settings)
   const changes = differences.map(({ name, wanted }) => `${name}: ${wanted}`).join(', ')
   const next =
     request.partitions !== undefined && request.partitions < found.partitions
       ? 'Partitions cannot be removed, so leave that option out or choose another name'
       : `To change that, call admin.alterTopic('${found.topic}', { ${changes} })`
-  throw new QuorateError('QUORATE_TOPIC_EXISTS', `${found.topic} has ${list.join('; ')}. ${next}`)
+  throw new QuorateError('QUORATE_TOPIC_EXISTS', `${text}. ${next}`)
 }
 
 /** Returns a topic's value in the form in which the program has given its own, and in the same unit if it fits. */

@@ -6,7 +6,6 @@ import type { CallSettings } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { listMatching } from '../core/cluster/topic-pages.ts'
 import { adminCall, timeLeft } from './call.ts'
-import { checkSame, type TopicSettings } from './topic-settings.ts'
 
 /**
  * Waits until the cluster reports its cluster time, which shows that it supports `idempotencyWindow`. An
@@ -23,23 +22,27 @@ export async function awaitUpgrade(core: ClientCore, options: CallSettings): Pro
 }
 
 /**
- * Returns the topic if it exists, and otherwise creates it. Rejects with QUORATE_TOPIC_EXISTS if the existing
- * topic differs from `request` or is being deleted. Looking the topic up first avoids a write to the metadata
- * log, and works even when the cluster has reached its limit on topics.
+ * Creates the topic, or returns the result of `whenFound` if it exists. Rejects with QUORATE_TOPIC_EXISTS if the
+ * existing topic is being deleted. Looking the topic up first avoids a write to the metadata log, and works even when
+ * the cluster has reached its limit on topics.
  */
 export async function findOrCreate(
   core: ClientCore,
   name: string,
   request: CreateRequest,
-  options: CallSettings & TopicSettings,
+  options: CallSettings,
+  whenFound: (found: TopicSummary, rest: CallSettings) => TopicSummary | Promise<TopicSummary>,
 ): Promise<TopicSummary> {
   const { signal } = options
   const leftMs = timeLeft(core, options)
   const rest = (): CallSettings => ({ timeout: leftMs(), ...(isGiven(signal) && { signal }) })
   const find = async (): Promise<TopicSummary | undefined> => {
     const [found] = await matchingTopics(core, name, rest())
-    if (found !== undefined) checkSame(found, request, options)
-    return found
+    if (found?.closing) {
+      const detail = `${name} is closing; you can reuse its name when the deletion is complete`
+      throw new QuorateError('QUORATE_TOPIC_EXISTS', detail)
+    }
+    return found && whenFound(found, rest())
   }
   const known = await find()
   const creation = { verb: 'create', topic: name, body: request, repeatable: true } as const

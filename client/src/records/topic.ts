@@ -72,7 +72,7 @@ export interface BytesTopicOptions {
 
 /**
  * Describes a topic whose values are validated by a schema, which also gives them their type. It does
- * not create the topic: use `client.admin.createTopic` for that. Throws QUORATE_INVALID_TOPIC for an
+ * not create the topic: use `client.admin.declareTopic` for that. Throws QUORATE_INVALID_TOPIC for an
  * invalid name.
  *
  * @example
@@ -94,7 +94,7 @@ export function topic(name: string, options: TextTopicOptions): Topic<string>
 export function topic(name: string, options: BytesTopicOptions): Topic<Uint8Array>
 /**
  * Describes a topic, for use with `send`, `consume` and `stream`. Values are stored as JSON unless you
- * give a codec. It does not create the topic: use `client.admin.createTopic` for that. Throws
+ * give a codec. It does not create the topic: use `client.admin.declareTopic` for that. Throws
  * QUORATE_INVALID_TOPIC for an invalid name.
  *
  * @example

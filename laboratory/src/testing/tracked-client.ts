@@ -71,7 +71,7 @@ export function trackedClient(client: Client, name: string, watch: ClientWatch):
   const observe = (part: object, key: PropertyKey, given: unknown[], result: unknown): void => {
     if (result instanceof RecordStream) {
       if ((given[1] as StreamOptions | undefined)?.key !== undefined) ofOneKey.add(result)
-    } else if (part instanceof Admin && key === 'createTopic') {
+    } else if (part instanceof Admin && (key === 'createTopic' || key === 'declareTopic')) {
       ;(result as Promise<TopicSummary>).then(watch.topic, () => {})
     } else if (part instanceof Producer && key === 'cancel') {
       const note = (isInTime: boolean) => isInTime && history.delayed.cancelled(String(given[0]))

@@ -101,6 +101,7 @@ test('a program hears that a topic is closing, does not take it for its own, and
   await cluster.advance('2s')
   await expect(admin.deleteTopic(home)).rejects.toThrow(/home is closing.*partition 0.*no quorum/)
   await expect(admin.createTopic(home, { ifNotExists: true })).rejects.toThrow('home is closing')
+  await expect(admin.declareTopic(home)).rejects.toThrow('home is closing')
   await admin.deleteTopic(home, { force: true })
   expect(await admin.listTopics()).toMatchObject([{ topic: 'holder' }])
 })
