@@ -55,6 +55,22 @@ describe('two versions', needs('git-history'), () => {
     },
   )
 
+  test.each(releases.slice(1))('a topic can be declared at a node of $commit', async (release) => {
+    const script = releasedScript(release)
+    const cluster = stoppedAfterwards(await PlannedCluster.format({ nodes: 1, script }))
+    await cluster.restartWith(cluster.nodes[0]!.id, { script })
+    const { admin } = await cluster.connect()
+    await admin.declareTopic('orders', { partitions: 1, retention: 5000 })
+    for (const retention of [9000, 5000]) {
+      const declared = await admin.declareTopic('orders', { partitions: 1, retention })
+      expect(declared.retentionMs).toBe(9000)
+    }
+    for (const name of ['orders', 'new']) {
+      const declared = admin.declareTopic(name, { partitions: 1, cleanupPolicy: 'compact' })
+      await expect(declared).rejects.toThrow('no cleanupPolicy until all nodes are upgraded')
+    }
+  })
+
   test('a plain client sends to a leader of version 0.2.0, and fails its messages with a reason', async () => {
     const script = releasedScript(releases[1]!)
     const cluster = stoppedAfterwards(await PlannedCluster.format({ script }))
