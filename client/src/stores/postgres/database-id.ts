@@ -7,7 +7,7 @@
 // token distinguishes servers that were cloned from one image before any producer used them. The first producer
 // generates it and stores it in the row with the empty key. A standby has the location and the token of its
 // primary, so the id survives a failover.
-import { randomUUID } from 'node:crypto'
+import type { StoreCaller } from '../caller.ts'
 import { aborted } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
 import { columns } from '../table.ts'
@@ -49,13 +49,19 @@ export async function findId(connection: PostgresConnection, table: string): Pro
     values ('', ${location('$1::regclass::oid')}, $2, '9999-01-01', null)
     on conflict (key) do update set signature = excluded.signature, result = excluded.result
     where kept.signature <> excluded.signature`
-  await connection.query(draw, [table, randomUUID()])
+  await connection.query(draw, [table, drawToken(connection.caller)])
   const id = await readId(connection, table)
   const isCommitted = await connection.commit().catch((error: unknown) => {
     throw aborted('PostgreSQL', error)
   })
   if (id === undefined || !isCommitted) throw aborted('PostgreSQL did not store the database id')
   return id
+}
+
+/** Returns 128 random bits in the layout of a UUID, which `formerIdOf` expects. In a simulation they follow the seed. */
+function drawToken({ random }: StoreCaller): string {
+  const digit = (): string => random.integer('store/id', 16).toString(16)
+  return [8, 4, 4, 4, 12].map((length) => Array.from({ length }, digit).join('')).join('-')
 }
 
 /**
