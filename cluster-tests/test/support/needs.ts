@@ -50,6 +50,8 @@ export const runtimeCommands = {
   'Node 20.0': resolve(runtimes, '.bin/node'),
 }
 
+export const pgliteModules = resolve(import.meta.dirname, '../../../.cache/pglite/node_modules')
+
 const buildNats = 'Install Go, Python 3 and pip, then run .ci/install nats.'
 const apt = (name: string) => `On Debian or Ubuntu, run apt-get install ${name}.`
 
@@ -57,6 +59,10 @@ const prerequisites = {
   postgres: {
     isMet: isPostgresInstalled,
     advice: `PostgreSQL is not installed. ${apt('postgresql')}`,
+  },
+  pglite: {
+    isMet: () => existsSync(pgliteModules),
+    advice: 'PGlite is not installed. Run .ci/install pglite.',
   },
   pgbouncer: {
     isMet: () => pathOf('pgbouncer') !== undefined,
