@@ -37,7 +37,8 @@ export const bans: readonly Ban[] = [
     pattern: /\bglobalThis\b/g,
     files: /\/src\//,
     // These files replace the real clocks and timers.
-    except: /^(?:cluster-tests\/src\/entropy\/|laboratory\/src\/testing\/real-entropy\.io\.ts$)/,
+    except:
+      /^(?:cluster-tests\/src\/entropy\/|laboratory\/src\/testing\/(?:real-entropy|postgres\/session)\.io\.ts$)/,
     use: 'the interface that was passed in',
   },
   {

@@ -41,7 +41,7 @@ let enabled = false
 export function watchRealIo(start: () => void, used: Watched['used']): void {
   if (!enabled) {
     enabled = true
-    createHook({ init: (_id, kind) => noteResource(kind) }).enable()
+    createHook({ init: (_id, kind, _trigger, resource) => noteResource(kind, resource) }).enable()
   }
   watchEntropy(noteEntropy)
   watched.run({ used }, start)
@@ -52,10 +52,20 @@ export function unwatched<Result>(run: () => Result): Result {
   return watched.run(undefined, run)
 }
 
-function noteResource(kind: string): void {
+/** The longest delay of a timer, about 25 days. A store gives it to Prisma's timeouts, which cannot be turned off. */
+const neverMs = 2 ** 31 - 1
+
+function noteResource(kind: string, resource: object): void {
   const what = kinds[kind]
-  if (what === undefined) return
-  watched.getStore()?.used(what, placeOfCall() ?? 'an unknown place')
+  const watch = what === undefined ? undefined : watched.getStore()
+  if (what === undefined || watch === undefined) return
+  if (kind === 'Timeout' && Reflect.get(resource, '_idleTimeout') === neverMs) {
+    // This timer cannot affect the run. A crashed process may never clear it, so it must not keep Node.js alive.
+    queueMicrotask(() => (resource as NodeJS.Timeout).unref())
+  } else if (kind === 'RANDOMBYTESREQUEST' && /randomUUID \(node:/.test(new Error().stack ?? '')) {
+    // `randomUUID` refills its buffer synchronously, and installed packages may call it.
+    noteEntropy(what)
+  } else watch.used(what, placeOfCall() ?? 'an unknown place')
 }
 
 /**

@@ -15,6 +15,8 @@ import { type Fault, parseFaults } from './fault.ts'
 import { FaultRunner } from './fault-runner.ts'
 import { checkFunction, checkNodes, checkWhole, invalid, isNot } from './invalid.ts'
 import type { FinishedMessage } from './lost-acks.ts'
+import type { PGliteDatabase } from './postgres/session.io.ts'
+import { type PoolOptions, poolOptions } from './postgres/socket.io.ts'
 import { watchRealIo } from './real-io.io.ts'
 import { TestClusterError } from './test-cluster-error.ts'
 import type {
@@ -103,6 +105,7 @@ export class TestCluster implements AsyncDisposable {
     const listener: WorldListener = {
       touch: () => this.#waits.touch(),
       lagMs: () => this.#waits.lagMs(),
+      wallMs: this.now,
       guard: (process, start) => {
         if (time === 'real') start()
         else watchRealIo(start, (what, where) => this.#waits.usedReal(process, what, where))
@@ -206,6 +209,24 @@ export class TestCluster implements AsyncDisposable {
       stored: <Value>(prefix = '') =>
         values.entries(prefix) as readonly (readonly [string, Value])[],
     }
+  }
+
+  /**
+   * Returns the options for a `pg.Pool` that connects the test itself to a PGlite database. The database then follows
+   * the cluster's clock and seed. A process must use `postgres` from its own context instead.
+   *
+   * @example
+   * ```ts
+   * const pool = new pg.Pool(c.postgres(await PGlite.create()))
+   * ```
+   */
+  postgres(database: PGliteDatabase): PoolOptions {
+    this.#waits.refuseClosed()
+    return poolOptions(this.#world.postgres(database), {
+      name: 'the test',
+      host: this.#host,
+      track: (what, promise) => this.#waits.track(what, () => promise),
+    })
   }
 
   /**
@@ -466,6 +487,7 @@ export class TestCluster implements AsyncDisposable {
   async close(): Promise<void> {
     if (this.#waits.closed) return
     const failure = this.#waits.close()
+    for (const each of this.#world.databases.values()) each.close()
     for (const each of this.#world.processes) each.crash()
     if (failure !== undefined) throw failure
     this.check()
@@ -591,6 +613,8 @@ class TestWaits {
   /** Describes what each process is waiting for. The text is meant to be appended to an error message. */
   whoWaits(): string {
     const lines = this.#world.processes.map(({ name, state }) => `\n  ${name} ${state}`)
+    for (const { longWait } of this.#world.databases.values())
+      if (longWait !== undefined) lines.push(`\n  ${longWait}`)
     return `; seed ${this.#world.cluster.plan.seed}${lines.join('')}`
   }
 

@@ -7,6 +7,9 @@ import { eventClass, type SimulatedHost, type Simulation } from '@quorate/actors
 import type { Client, ConnectOptions, Duration } from '@quorate/client'
 import { durationMs, type LinkSecurity, withStoreCaller } from '@quorate/client/testing'
 import type { SimulatedNetwork } from '../simulator/devices/simulated-network.ts'
+import type { SimulatedPostgres } from './postgres/server.ts'
+import type { PGliteDatabase } from './postgres/session.io.ts'
+import { type PoolOptions, poolOptions } from './postgres/socket.io.ts'
 import { type ProcessStore, processStore, StoredValues } from './process-store.ts'
 import type { ClientWatch } from './tracked-client.ts'
 import { simulatedClient, userHost, userNetwork } from './user-connection.ts'
@@ -24,6 +27,11 @@ export interface ProcessContext {
    * tracing, as it does for a real client.
    */
   connect(options?: Pick<ConnectOptions, 'openTelemetry'>): Promise<Client>
+  /**
+   * Returns the options for a `pg.Pool` that connects this process to a PGlite database. A crash closes the pool's
+   * connections, which rolls back their transactions.
+   */
+  postgres(database: PGliteDatabase): PoolOptions
   /** Resolves after that much virtual time. Use it instead of timers. */
   sleep(time: Duration): Promise<void>
   /** Returns the milliseconds since 1970 on this machine's clock. Use it instead of `Date.now()`. */
@@ -69,6 +77,7 @@ export interface ProcessDependencies {
   lagMs(): number
   /** Runs `start`, and reports any real IO in it or in the asynchronous work that it begins. */
   guard(process: string, start: () => void): void
+  postgres(database: PGliteDatabase): SimulatedPostgres
   readonly topic: ClientWatch['topic']
   readonly history: ClientWatch['history']
   readonly finished: ClientWatch['finished']
@@ -296,6 +305,10 @@ export class UserProcess {
             ...watch,
           }),
         ),
+      postgres: (database) => {
+        const machine = { name: this.name, host, track, death: incarnation.death.signal }
+        return poolOptions(this.#dependencies.postgres(database), machine)
+      },
       sleep: (time) => {
         const ms = durationMs('time', time)
         const waitMs = ms + this.#dependencies.lagMs()

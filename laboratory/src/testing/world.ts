@@ -21,6 +21,8 @@ import { invalid } from './invalid.ts'
 import { brokenPromises } from './kept-promises.ts'
 import type { FinishedMessage } from './lost-acks.ts'
 import { ObservedHistory } from './observed-history.ts'
+import { SimulatedPostgres } from './postgres/server.ts'
+import type { PGliteDatabase } from './postgres/session.io.ts'
 import { mayBePassedOver, storedRecords } from './stored-records.ts'
 import { TestClusterError } from './test-cluster-error.ts'
 import { Timeline } from './timeline.ts'
@@ -31,6 +33,8 @@ import { WorldChart } from './world-chart.ts'
 export interface WorldListener {
   touch(): void
   lagMs(): number
+  /** Returns the time on the test's own clock, which no fault changes. */
+  wallMs(): number
   guard(process: string, start: () => void): void
   /** Called with an error that must fail the test. */
   failed(error: TestClusterError): void
@@ -55,6 +59,7 @@ export class World {
   readonly chart = new WorldChart(() => this.nowMs)
   readonly history = new ObservedHistory(() => Math.floor(this.nowMs))
   readonly processes: UserProcess[] = []
+  readonly databases = new Map<PGliteDatabase, SimulatedPostgres>()
   readonly partitions: Partitions
   readonly users: Users
   /** The listeners that are called whenever a group has handled a message, before its acknowledgement is sent. */
@@ -160,6 +165,7 @@ export class World {
       touch: this.#listener.touch,
       lagMs: this.#listener.lagMs,
       guard: this.#listener.guard,
+      postgres: (database) => this.postgres(database),
       topic: (topic) => this.topicKnown(topic),
       history: this.history,
       note: (text) => this.noteOf(name, text),
@@ -180,6 +186,20 @@ export class World {
     added.jumpClock(this.#skippedMs)
     added.start()
     return added
+  }
+
+  /** Returns the simulated server of a PGlite database, and starts it on first use. */
+  postgres(database: PGliteDatabase): SimulatedPostgres {
+    const server =
+      this.databases.get(database) ??
+      new SimulatedPostgres(database, {
+        wallMs: this.#listener.wallMs,
+        random: this.cluster.simulation.random,
+        after: (ms, run) => this.after(ms, run),
+        note: (text) => this.noteOf(undefined, text),
+      })
+    this.databases.set(database, server)
+    return server
   }
 
   topicKnown(summary: TopicSummary): void {

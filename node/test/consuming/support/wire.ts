@@ -37,6 +37,7 @@ export class Wire {
     this.world = new World(nodes, seed, {
       touch: () => {},
       lagMs: () => 0,
+      wallMs: () => 0,
       guard: () => {},
       failed: () => {},
     })
