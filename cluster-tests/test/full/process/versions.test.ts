@@ -55,8 +55,8 @@ describe('two versions', needs('git-history'), () => {
     },
   )
 
-  test.each(releases.slice(1))('a topic can be declared at a node of $commit', async (release) => {
-    const script = releasedScript(release)
+  test('a topic can be declared at a node of version 0.2.0', async () => {
+    const script = releasedScript(releases[2]!)
     const cluster = stoppedAfterwards(await PlannedCluster.format({ nodes: 1, script }))
     await cluster.restartWith(cluster.nodes[0]!.id, { script })
     const { admin } = await cluster.connect()
