@@ -44,6 +44,8 @@ export const receivedMessage = object<ReceivedMessage>(
 const receiveFields = {
   /** The messages, with at most one for each ordering key. The list is empty if none was ready in time. */
   messages: list(receivedMessage),
+  /** Set if the only message may have crashed earlier receivers. Handle it while you hold no other message. */
+  isolated: optional(oneOf(true)),
 }
 export interface ReceiveReply extends Shape<typeof receiveFields> {}
 export const receiveReply = object<ReceiveReply>(receiveFields, 'ReceiveReply')

@@ -211,9 +211,10 @@ export class PlainRequests {
    */
   #deliverBatch({ reply }: BusMessage, batch: WireReply): void {
     if (reply === undefined) return
-    const received = jsonBody(batch.payload)['messages'] as readonly Received[]
+    const body = jsonBody(batch.payload)
+    const received = body['messages'] as readonly Received[]
     const messages = received.map((each) => ({ ...each, ack: this.#onFabric(each.ack) }))
-    const excess = this.#publish(reply, jsonReply({ messages }))
+    const excess = this.#publish(reply, jsonReply({ ...body, messages }))
     if (excess === undefined) return
     const reason = `the reply with the message ${received[0]?.id} ${excess}`
     this.#publish(reply, tooLarge(reason))

@@ -97,6 +97,9 @@ describe('a request to the HTTP API', () => {
       [[send, { value: 'a', timer: 17, delay: '1h' }], 400, 'timer must be a string'],
       [[`${send}/batch`, { records: [{ value: 'a' }, 7] }], 400, 'records[1]: a record must be'],
       [['POST leases/null/ack'], 400, '"null" is not a lease'],
+      [['POST leases/ack', { leases: ['n1.1', 'null'] }], 400, '"null" is not a lease'],
+      [['POST leases/ack', { leases: Array(101).fill('n1.1') }], 400, '100'],
+      [['POST leases/ack', { lease: 'n1.1' }], 400, 'did you mean leases?'],
       [['POST leases/n1.1/fail', { terminal: true, delay: 5 }], 400, 'cannot have a delay'],
     ]
     for (const [sent, status, message] of cases) {
@@ -151,6 +154,22 @@ describe('a request to the HTTP API', () => {
     }
     expect(await answerTo('2\r\n{}\r\n0\r\n\r\nmalformed\r\n')).toBe('')
     expect(await answerTo('malformed\r\n')).toMatch(/^HTTP\/1.1 400 /)
+  })
+
+  test('acknowledges each lease of a batch on its own, and returns the results in order', async () => {
+    const { ask, calls, script } = await openApiDoor()
+    const refusal = new QuorateError('QUORATE_PERMISSION')
+    script.serve = (call) => {
+      if (calls.length < 2) return
+      call.fail(refusal)
+      calls[0]!.respond({ ok: true })
+    }
+    const { status, json } = await ask('POST leases/ack', { leases: ['n2.4-1', 'n3.5-1'] })
+    expect([status, json]).toEqual([200, { results: [{ ok: true }, errorBody(refusal)] }])
+    expect(calls.map(({ body }) => body)).toEqual([
+      { lease: { node: 'n2', id: '4-1' }, kind: 'ack' },
+      { lease: { node: 'n3', id: '5-1' }, kind: 'ack' },
+    ])
   })
 
   test('settles a lease, and returns its value as bytes that no browser interprets', async () => {

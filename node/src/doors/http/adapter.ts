@@ -21,6 +21,11 @@ export interface Adapter {
   decode?(path: RequestFields, received: ReceivedRequest): unknown
   /** Replaces `decode` for a route whose requests can take long to decode. */
   decodeInSteps?(received: ReceivedRequest): Steps<unknown>
+  /**
+   * Set if `decode` returns a list of requests. Each is authorized and run on its own, and the response has the reply or
+   * the error of each in `results`.
+   */
+  readonly runsEach?: true
   /** The members of the body that are decoded from their JSON text instead of their value. */
   readonly verbatim?: Verbatim
   /** Turns the operation's reply into the response. */

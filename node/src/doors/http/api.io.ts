@@ -34,7 +34,14 @@ import { openApiDocument } from './openapi.ts'
 import { hostProblem, type KnownSites, originProblem, urlOfHost } from './origins.ts'
 import { invalid, type RequestFields, shown } from './parameters.ts'
 import { type PathParameters, Router } from './router.ts'
-import { type ApiAnswer, apiHeaders, bytesOfBody, errorAnswer, HttpError } from './statuses.ts'
+import {
+  type ApiAnswer,
+  apiHeaders,
+  bodyOfError,
+  bytesOfBody,
+  errorAnswer,
+  HttpError,
+} from './statuses.ts'
 
 export interface ApiOptions {
   readonly log: EventLog
@@ -227,6 +234,14 @@ export class HttpApi {
       const { heartbeatMs } = this.#limits
       await openStream(exchange, invocation, { heartbeatMs, call, errorOf })
       return undefined
+    }
+    if (endpoint.runsEach) {
+      const results = (invocation.body as readonly unknown[]).map((body) =>
+        call({ ...invocation, body }).catch((thrown: unknown) =>
+          bodyOfError(this.#errorOf(thrown, exchange)),
+        ),
+      )
+      return { status: 200, body: { results: await Promise.all(results) } }
     }
     const before = performance.eventLoopUtilization()
     const reply = await call(invocation)

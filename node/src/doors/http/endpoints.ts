@@ -13,7 +13,7 @@ import {
 import type { Steps } from '../../text/steps.ts'
 import type { Adapter } from './adapter.ts'
 import type { ReceivedRequest } from './json-body.ts'
-import { acknowledge, extend, fail, leasedValue } from './lease-adapters.ts'
+import { acknowledge, acknowledgeBatch, extend, fail, leasedValue } from './lease-adapters.ts'
 import {
   checkName,
   coerced,
@@ -47,7 +47,7 @@ export interface RoutedRequest {
 }
 
 const adapters: { readonly [Id in HttpRouteId]?: Adapter } = {
-  ...{ sendRecord, sendBatch, acknowledge, fail, extend, leasedValue },
+  ...{ sendRecord, sendBatch, acknowledge, acknowledgeBatch, fail, extend, leasedValue },
   createTopic: { status: 201 },
   // Only the client library has a use for these fields.
   configureGroup: { without: ['marks', 'reversible'] },

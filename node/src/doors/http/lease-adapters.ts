@@ -3,6 +3,8 @@
 import { emptyChunks, joinChunks, keptError, nextHeaders } from '@quorate/protocol'
 import {
   duration,
+  errorReply,
+  operationOf,
   type PlainAck,
   type PlainLease,
   type PlainMessage,
@@ -38,6 +40,34 @@ export const acknowledge = withoutBody(
   'Acknowledges a message, so that its group does not receive it again.',
 )
 export const extend = withoutBody('renew', 'Extends the lease of a message to 30 seconds from now.')
+
+/** A batch can acknowledge as many messages as one `receive` returns. */
+const leaseList: Schema<{ readonly leases: readonly string[] }> = {
+  title: 'LeaseList',
+  type: 'object',
+  properties: { leases: { type: 'array', items: { type: 'string' }, minItems: 1, maxItems: 100 } },
+  required: ['leases'],
+  additionalProperties: false,
+}
+
+export const acknowledgeBatch: Adapter = {
+  summary: 'Acknowledges several messages, and returns a result for each.',
+  body: leaseList,
+  reply: {
+    title: 'AckResults',
+    type: 'object',
+    properties: {
+      results: { type: 'array', items: { anyOf: [operationOf('ack').reply, errorReply] } },
+    },
+    required: ['results'],
+  },
+  runsEach: true,
+  decode: (_path, { body }): PlainAck[] => {
+    for (const name of Object.keys(body)) checkName('body field', name, ['leases'])
+    const { leases } = validated(leaseList, body, 'the body')
+    return leases.map((lease) => ({ lease: leaseIn({ lease }), kind: 'ack' }))
+  },
+}
 
 export const leasedValue: Adapter = {
   ...withoutBody(

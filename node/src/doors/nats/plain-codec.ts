@@ -288,8 +288,9 @@ export function decodeAckReply(reply: WireReply): PlainAckReply {
 }
 
 /** Encodes the reply to `receive`. Each message has the fields of `consume -o jsonl`, and the subject of its lease. */
-export function encodeReceived({ messages }: ReplyOf<'receive'>): WireReply {
+export function encodeReceived({ messages, ...rest }: ReplyOf<'receive'>): WireReply {
   return jsonReply({
+    ...rest,
     messages: messages.map(({ lease, ...message }) => {
       const { node, id } = leaseOf(lease)
       const { key, keyBase64, value, valueBase64, large } = message

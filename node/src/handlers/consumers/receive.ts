@@ -35,7 +35,10 @@ function* handleReceive(context: Context, request: ApiRequest<'receive'>): Reply
     yield* batch.collect(deadline)
     yield* checkStillAllowed(context, request)
     const sent = request.caller.closed ? [] : batch.messages.splice(0)
-    return { messages: sent.map(({ message }) => message) }
+    return {
+      messages: sent.map(({ message }) => message),
+      ...(batch.isIsolated && { isolated: true }),
+    }
   } finally {
     giveBackAll(context, batch.messages)
   }
@@ -53,6 +56,8 @@ class Batch {
   readonly #group: GroupRecord
   readonly #id: string
   readonly messages: Leased['messages'][number][] = []
+  /** True if the only message is suspected of crashing its consumer. */
+  isIsolated = false
   /** The nodes whose answer is outstanding. */
   readonly #asked = new Set<string>()
   /** True once a leader has answered, so that running out of time means "no message" instead of "no leader". */
@@ -155,6 +160,7 @@ class Batch {
       giveBackAll(this.#context, messages)
       return
     }
+    this.isIsolated = isIsolated
     if (isIsolated) giveBackAll(this.#context, this.messages.splice(0))
     const extra = messages.filter((each) => {
       const fits =

@@ -143,8 +143,8 @@ describe('receive', () => {
       expect(receive({ max: 9 })).toHaveLength(4)
       cluster.pass(31_000)
     }
-    const batches = range(4).map(() => receive({ max: 9 }).map(({ attempt }) => attempt))
-    expect(batches).toEqual([[3], [3], [3], [3]])
+    const batches = range(4).map(() => JSON.parse(client.wait(ask({ max: 9 })).text))
+    expect(batches).toMatchObject(Array(4).fill({ isolated: true, messages: [{ attempt: 3 }] }))
   })
 
   test('gets from the next leader what a killed one had leased, within the same long poll', () => {
