@@ -20,6 +20,7 @@ export {
   startKafka,
 } from './kafka/apache-kafka.ts'
 export { memoryArguments, memoryInUse } from './process/node-usage.ts'
+export { pythonCommand, pythonPackage } from './process/python.ts'
 export { RawConnection, type RawLogin } from './process/raw-connection.ts'
 export { killServers, startServer } from './process/servers.ts'
 export { compareWithPartition, SteadyProducer } from './process/steady-producer.ts'

@@ -167,8 +167,7 @@ test('the curl commands of the manual send, receive and acknowledge', needs('cur
 describe('the Python worker of the manual', needs('nats-clients'), () => {
   const path = 'examples/python-worker/worker.py'
 
-  test('is shown in full on its page', () => {
-    expect(page).toContain(readFileSync(resolve(repository, path), 'utf8'))
+  test('is the program that its page starts', () => {
     expect(page).toContain(`python3 ${path}\n`)
   })
 

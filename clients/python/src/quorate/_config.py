@@ -1,0 +1,81 @@
+"""Reads the nodes' addresses and the credentials file. No error quotes anything that may be a secret."""
+
+import json
+import os
+import re
+import ssl
+from base64 import b64encode
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from ._errors import invalid
+
+Servers = str | Sequence[str] | None
+CredentialsPath = str | os.PathLike[str] | None
+
+USE_HTTP = "give the nodes' HTTP addresses (port 8222 by default) as servers or in QUORATE_HTTP_NODES"
+DEV_CLUSTER = "http://127.0.0.1:8222,http://127.0.0.1:8223,http://127.0.0.1:8224"
+
+
+@dataclass(frozen=True)
+class Login:
+    headers: dict[str, str] = field(default_factory=dict, repr=False)
+    tls: ssl.SSLContext | None = None
+
+
+def read_login(path: CredentialsPath) -> Login:
+    if not path:
+        return Login()
+    if str(path).lstrip().startswith("{"):
+        raise invalid("credentials must be the path of a file, not its content")
+    name, remedy = f"the credentials file {path}", "create one with `quorate user add NAME --out FILE`"
+    try:
+        fields = json.loads(Path(path).read_bytes())
+    except OSError as error:
+        raise invalid(f"{name} cannot be read: {error.strerror}") from None
+    except ValueError:
+        raise invalid(f"{name} is not JSON; {remedy}") from None
+    match fields:
+        case {"token": str(token)}:
+            authorization = f"Bearer {token.strip()}"
+        case {"user": str(user), "password": str(password)}:
+            authorization = "Basic " + b64encode(f"{user}:{password}".encode()).decode()
+        case _:
+            raise invalid(f"{name} needs a user with a password, or a token (HTTP takes no NKey); {remedy}")
+    try:
+        tls = ssl.create_default_context(cadata=fields["ca"]) if fields.get("ca") else None
+    except (ssl.SSLError, TypeError):
+        raise invalid(f"{name} is not valid: ca must be a certificate in PEM format") from None
+    if tls:
+        tls.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # `ca` may be an intermediate authority.
+    return Login({"Authorization": authorization}, tls)
+
+
+def node_urls(servers: Servers, login: Login) -> list[str]:
+    if servers is None:
+        # A credentials file has only NATS addresses, and its secret must not go to a guessed address.
+        default = "" if login.headers else DEV_CLUSTER
+        servers = os.environ.get("QUORATE_HTTP_NODES") or os.environ.get("QUORATE_SERVER") or default
+    text = servers if isinstance(servers, str) else ",".join(servers)
+    if "@" in text:
+        raise invalid("an address must not contain a login; use a credentials file")
+    if not (addresses := text.replace(",", " ").split()):
+        raise invalid(f"no HTTP address was given, and a credentials file contains none; {USE_HTTP}")
+    return [_url(address, login) for address in addresses]
+
+
+def _url(address: str, login: Login) -> str:
+    try:
+        url = urlsplit(address if "://" in address else f"{'https' if login.tls else 'http'}://{address}")
+        port = ":8222" if url.port is None and "://" not in address else ""
+    except ValueError as error:
+        raise invalid(f"{address} is not a valid address: {error}") from None
+    if url.scheme not in ("http", "https") or not url.hostname:
+        kind = "a NATS address" if url.scheme in ("nats", "tls") else "not an HTTP address"
+        raise invalid(f"{address} is {kind}; {USE_HTTP}")
+    is_loopback = re.fullmatch(r"localhost|::1|127(\.\d+){3}", url.hostname)
+    if url.scheme == "http" and (login.tls or (login.headers and not is_loopback)):
+        raise invalid(f"{address} would get the credentials without TLS; use https://")
+    return f"{url.scheme}://{url.netloc}{port}{url.path.rstrip('/').removesuffix('/api/v1')}"

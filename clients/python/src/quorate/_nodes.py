@@ -1,0 +1,150 @@
+"""Sends requests to the HTTP API. It stays with one node until that node fails, and then changes to another."""
+
+import asyncio
+import json
+import math
+import os
+from contextlib import suppress
+from dataclasses import dataclass
+from time import monotonic
+from typing import Any
+from urllib.parse import quote
+
+import aiohttp
+
+from ._config import USE_HTTP, CredentialsPath, Servers, node_urls, read_login
+from ._errors import QuorateError, invalid
+
+# A running node answers within 5 seconds, even if it has to wait for another node.
+ANSWER_SECONDS = 6.0
+
+
+@dataclass
+class Node:
+    url: str
+    is_verified: bool = False
+    """True if the address has answered as a quorate node since its connection last failed."""
+    avoid_until: float = -math.inf
+    """Each request goes to the node with the lowest value."""
+
+
+class Nodes:
+    def __init__(self, servers: Servers, credentials: CredentialsPath) -> None:
+        self._credentials = credentials or os.environ.get("QUORATE_CREDENTIALS")
+        self._login = read_login(self._credentials)
+        self._nodes = [Node(url) for url in node_urls(servers, self._login)]
+        self._session: aiohttp.ClientSession | None = None
+        self._is_closed = False
+        self.was_reached = False
+
+    async def close(self) -> None:
+        self._is_closed = True
+        if self._session:
+            await self._session.close()
+
+    async def call(self, route: str, body: object, deadline: float | None = None, *, repeatable: bool = True) -> Any:
+        """Retries a request such as "GET /topics" until the deadline. Without one, it tries as often as there are nodes.
+
+        A request that is not `repeatable` is retried only while it has certainly had no effect.
+        """
+        problems: dict[str, str] = {}
+        is_unknown, tries = False, 0
+        while True:
+            node, login, started = min(self._nodes, key=lambda each: each.avoid_until), self._login, monotonic()
+            try:
+                return await self._attempt(node, route, body, deadline or math.inf)
+            except QuorateError as error:
+                if error.code == "QUORATE_AUTHENTICATION" or not node.is_verified:
+                    with suppress(QuorateError):  # The file may be missing while it is rotated.
+                        self._login = read_login(self._credentials)
+                if error.code == "QUORATE_AUTHENTICATION" and login.headers != self._login.headers:
+                    continue
+                if is_unknown := is_unknown or error.outcome == "unknown":
+                    error.outcome = "unknown"
+                if not error.retriable:
+                    raise
+                # A frozen node is avoided for longer than one that fails quickly, because trying it costs more.
+                node.avoid_until = monotonic() + (2 * (monotonic() - started) if self.was_reached else 0)
+                problems[node.url] = error.message
+                tries += 1
+                pause = min(0.05 * (tries // len(self._nodes)), 1)
+                is_last = tries >= len(self._nodes) and (deadline is None or not self.was_reached)
+                if is_last or (is_unknown and not repeatable) or monotonic() + pause >= (deadline or math.inf):
+                    error.message = "; ".join(dict.fromkeys(problems.values()))
+                    raise
+            await asyncio.sleep(pause)
+
+    async def _attempt(self, node: Node, route: str, body: object, deadline: float) -> Any:
+        method, path = route.split()
+        if not node.is_verified:
+            # This request changes nothing, so a wrong address or a node that is still frozen causes no unknown outcome.
+            session = await self._request(node, "GET", "/api/session", None, deadline)
+            if not isinstance(session, dict) or "locked" not in session:
+                raise _failed(node, f"is not a quorate node; {USE_HTTP}", False)
+            node.is_verified = self.was_reached = True
+        return await self._request(node, method, f"/api/v1{path}", body, deadline)
+
+    async def _request(self, node: Node, method: str, path: str, body: object, deadline: float) -> Any:
+        if self._is_closed:
+            raise QuorateError("QUORATE_CLOSED", "the client is closed")
+        if (seconds := min(ANSWER_SECONDS, deadline - monotonic())) <= 0:
+            raise QuorateError("QUORATE_TIMEOUT", "the timeout passed before the request could be sent", True)
+        # The callers limit their requests. A limit here would let sends delay the extension of leases.
+        self._session = self._session or aiohttp.ClientSession(connector=aiohttp.TCPConnector(limit=0))
+        headers = self._login.headers if node.is_verified else {}
+        is_change = method != "GET"
+        request = self._session.request(
+            method, node.url + path, json=body, headers=headers, ssl=self._login.tls or True, allow_redirects=False
+        )
+        try:
+            async with asyncio.timeout(seconds), request as response:
+                data = await response.read()
+        except TimeoutError:
+            raise _failed(node, f"did not answer within {seconds:.1f} seconds", is_change) from None
+        except (aiohttp.ClientError, OSError) as error:
+            # The cause is dropped, because some errors of aiohttp contain the request's credentials.
+            was_sent = not isinstance(error, aiohttp.ClientConnectorError)
+            raise _failed(node, _explain(error), is_change and was_sent) from None
+        try:
+            if response.status == 200:
+                return data if response.content_type == "application/octet-stream" else json.loads(data)
+            fields = json.loads(data)["error"]
+            retriable = fields["retriable"] or response.status in (500, 503, 504)
+            refusal = QuorateError(fields["code"], fields["message"], retriable, fields["outcome"])
+        except (ValueError, LookupError, TypeError):
+            raise _failed(
+                node, f"answered with status {response.status}, but not as a quorate node", is_change
+            ) from None
+        self.was_reached = True
+        if response.status == 401:
+            refusal.message += f"; check {self._credentials or 'that credentials or QUORATE_CREDENTIALS names a file'}"
+        raise refusal
+
+
+def segment(kind: str, name: str) -> str:
+    """Returns the name of a topic or a group as one segment of a path."""
+    if not isinstance(name, str) or name in ("", ".", ".."):
+        raise invalid(f"{name!r} is not the name of a {kind}")
+    return quote(name, safe="")
+
+
+def _failed(node: Node, problem: str, is_unknown: bool) -> QuorateError:
+    node.is_verified = False
+    return QuorateError(
+        "QUORATE_CONNECTION_FAILED", f"{node.url} {problem}", True, "unknown" if is_unknown else "not-applied"
+    )
+
+
+def _explain(error: Exception) -> str:
+    match error:
+        case aiohttp.ClientConnectorCertificateError():
+            return (
+                f"has a certificate that is not trusted ({error.certificate_error}); check ca in the credentials file"
+            )
+        case aiohttp.ClientSSLError():
+            return f"does not speak HTTPS, so it is a NATS port or a node without TLS; {USE_HTTP}"
+        case aiohttp.ClientConnectorError(os_error=ConnectionRefusedError()):
+            return "refused the connection, so no node is running there"
+        case aiohttp.ClientResponseError():
+            return f"{'is a NATS port' if 'INFO' in error.message else 'does not speak HTTP'}; {USE_HTTP}"
+    return f"is not reachable: {error}"

@@ -1,0 +1,115 @@
+"""Converts between Python values and the JSON of the HTTP API. The codecs match those of the Node.js client."""
+
+import json
+from base64 import b64decode, b64encode
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any, Literal, TypedDict, get_args
+
+from ._errors import TerminalError, invalid
+
+Codec = Literal["json", "text", "bytes"]
+
+
+class SendOptions(TypedDict, total=False):
+    codec: Codec
+    key: str | bytes | None
+    headers: Mapping[str, str | bytes] | None
+    idempotency_key: str | None
+    delay: str | timedelta | datetime | None
+    ttl: str | timedelta | None
+    timer: str | None
+    cron: str | None
+    every: str | timedelta | None
+    time_zone: str | None
+    tombstone: bool
+
+
+@dataclass(frozen=True)
+class Sent:
+    """A record that a quorum has on disk. A delayed record has `deliver_at_ms` instead of `offset`."""
+
+    id: str
+    partition: int
+    offset: int | None
+    deliver_at_ms: int | None
+    duplicate: bool
+
+
+@dataclass(frozen=True)
+class Message:
+    """A delivered record. `id` is the same in every attempt. A key or a header is `bytes` only if it is not UTF-8."""
+
+    id: str
+    key: str | bytes | None
+    value: Any
+    headers: Mapping[str, str | bytes]
+    timestamp_ms: int
+    attempt: int
+    tombstone: bool
+
+
+def check_options(given: Mapping[str, object], known: type) -> None:
+    if unknown := given.keys() - known.__annotations__.keys():
+        raise TypeError(f"there is no option {min(unknown)}; the options are {', '.join(known.__annotations__)}")
+    if given.get("codec", "json") not in get_args(Codec):
+        raise invalid(f"codec must be 'json', 'text' or 'bytes', not {given['codec']!r}")
+
+
+def duration(name: str, given: object) -> str | int | None:
+    """Refuses a number, because it would mean seconds in Python and milliseconds everywhere else in quorate."""
+    if given is None or isinstance(given, str):
+        return given
+    if isinstance(given, timedelta):
+        return round(given.total_seconds() * 1000)
+    if isinstance(given, datetime) and given.tzinfo:
+        return given.isoformat(timespec="milliseconds")
+    wanted = "have a time zone" if isinstance(given, datetime) else "be a timedelta or a text such as '30s'"
+    raise invalid(f"{name} must {wanted}, but is {given!r}")
+
+
+def record_of(value: object, options: SendOptions) -> dict[str, Any]:
+    check_options(options, SendOptions)
+    key, headers = options.get("key"), options.get("headers") or {}
+    has_value = value is not None or not options.get("tombstone")
+    return {
+        "valueBase64": _base64("value", _encode(value, options.get("codec", "json"))) if has_value else None,
+        "keyBase64": None if key is None else _base64("key", key),
+        "headersBase64": {name: _base64(f"the header {name}", each) for name, each in headers.items()},
+        "idempotencyKey": options.get("idempotency_key"),
+        "timeZone": options.get("time_zone"),
+        **{name: options.get(name) for name in ("timer", "cron", "tombstone")},
+        **{name: duration(name, options.get(name)) for name in ("delay", "ttl", "every")},
+    }
+
+
+def _encode(value: object, codec: Codec) -> object:
+    if codec != "json":
+        return value
+    try:
+        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+    except (TypeError, ValueError) as error:
+        raise invalid(f"the codec 'json' cannot encode the value: {error}") from error
+    return text.encode(errors="backslashreplace")
+
+
+def _base64(name: str, given: object) -> str:
+    if not isinstance(given, str | bytes | bytearray | memoryview):
+        raise invalid(f"{name} must be str or bytes, not {type(given).__name__}")
+    return b64encode(given.encode() if isinstance(given, str) else given).decode()
+
+
+def message_of(fields: Mapping[str, Any], large_value: bytes | None, codec: Codec) -> Message:
+    """Raises TerminalError if the value cannot be decoded, because no retry would change that."""
+    data = b64decode(fields["valueBase64"]) if "valueBase64" in fields else large_value
+    data = fields["value"].encode() if "value" in fields else data
+    value: object = data
+    try:
+        if data is not None and codec != "bytes":
+            value = json.loads(data.decode()) if codec == "json" else data.decode()
+    except ValueError as error:
+        raise TerminalError(f"QUORATE_DECODE_FAILED: the codec {codec!r} cannot decode the value: {error}") from None
+    key = b64decode(fields["keyBase64"]) if "keyBase64" in fields else fields.get("key")
+    headers = fields["headers"] | {name: b64decode(each) for name, each in fields.get("headersBase64", {}).items()}
+    return Message(fields["id"], key, value, headers, fields["timestampMs"], fields["attempt"], data is None)

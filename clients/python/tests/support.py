@@ -1,0 +1,93 @@
+"""Reaches the test cluster without the client, and provides a proxy that can lose or change replies."""
+
+import json
+import os
+import ssl
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from http.client import HTTPSConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+NODES = os.environ["QUORATE_HTTP_NODES"].split(",")
+ADMIN_FILE = Path("admin.json").resolve()
+ADMIN = json.loads(ADMIN_FILE.read_text())
+TLS = ssl.create_default_context(cadata=ADMIN["ca"])
+WAIT_SECONDS = 60
+
+
+def forward(method, path, body):
+    with closing(HTTPSConnection(NODES[-1].removeprefix("https://"), context=TLS)) as connection:
+        headers = {"Authorization": f"Bearer {ADMIN['token']}", "Content-Type": "application/json"}
+        connection.request(method, path, body, headers)
+        response = connection.getresponse()
+        return response.status, json.load(response)
+
+
+def admin(method, path, body=None):
+    status, reply = forward(method, f"/api/v1{path}", body and json.dumps(body))
+    assert status < 300, reply
+    return reply
+
+
+def stored(topic):
+    return [json.loads(each["value"]) for each in admin("GET", f"/topics/{topic}/records?limit=1000")["records"]]
+
+
+def lag(group):
+    return admin("GET", f"/groups/{group}")["topics"][0]["lag"]
+
+
+def until(condition):
+    deadline = time.monotonic() + WAIT_SECONDS
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+
+
+@contextmanager
+def working(client, topic, handler, **options):
+    stop = threading.Event()
+    with ThreadPoolExecutor() as threads:
+        worker = threads.submit(client.consume, topic, handler, group=topic, stop=stop, **options)
+        try:
+            yield
+        finally:
+            stop.set()
+            worker.result()
+
+
+class Proxy(ThreadingHTTPServer):
+    """`rules` maps the end of a path to a function. It gets a function that asks the cluster, and returns the reply."""
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), Forwarder)
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.rules = {}
+
+    def lose_reply(self, ending, then=lambda ask: ask()):
+        def lose(ask):
+            assert ask()[0] == 200
+            self.rules[ending] = then
+
+        self.rules[ending] = lose
+
+
+class Forwarder(BaseHTTPRequestHandler):
+    def serve(self):
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        rule = next((rule for end, rule in self.server.rules.items() if self.path.endswith(end)), lambda ask: ask())
+        if reply := rule(lambda: forward(self.command, self.path, body)):
+            self.send_response(reply[0])
+            self.send_header("Content-Type", "application/json")
+            self.end_headers()
+            self.wfile.write(json.dumps(reply[1]).encode())
+
+    do_GET = do_POST = do_PUT = serve
+
+
+def refusal(status, code):
+    error = {"code": code, "message": "refused", "retriable": False, "outcome": "not-applied"}
+    return lambda _: (status, {"error": error})

@@ -1,0 +1,92 @@
+// Installs the wheel of the Python client outside the checkout, and runs its tests against a locked cluster with TLS.
+import { join } from 'node:path'
+import { connect, topic, withTombstones } from '@quorate/client'
+import { PlannedCluster, quorate, runCommand } from 'quorate/laboratory'
+import { expect, onTestFinished, test } from 'vitest'
+import { pythonCommand, pythonPackage } from '../../../src/process/python.ts'
+import { needs } from '../../support/needs.ts'
+
+const timeoutMs = 240_000
+
+async function succeeds(command: ReturnType<typeof runCommand>): Promise<void> {
+  const { exitCode, stdout, stderr } = await command
+  expect(exitCode, stdout + stderr).toBe(0)
+}
+
+async function startLocked(cluster: PlannedCluster): Promise<void> {
+  const run = (line: string, ...more: string[]): Promise<void> =>
+    succeeds(
+      quorate([...line.split(' '), ...more, '--plan', cluster.planFile], {
+        folder: cluster.folder,
+      }),
+    )
+  await run('cert authority')
+  await Promise.all(cluster.nodes.map(({ data }) => run('cert issue --data', data)))
+  for (const node of cluster.nodes) node.start()
+  for (const node of cluster.nodes) await cluster.ready(node)
+  await Promise.all([
+    run('user add admin --role admin --token --out admin.json'),
+    run('user add app --produce app-* --consume app-* --group app-* --out app.json'),
+  ])
+  await run('cluster lock --yes')
+}
+
+/** test_send.py expects these values, and sends them back. */
+const values = {
+  json: [{ name: 'Zoë 🛒', list: [1, 2.5, null] }, '\ud83d', null],
+  text: ['\ufeffgröße\n', '', '"'.repeat(900_000)],
+  bytes: [Uint8Array.of(255, 0), new Uint8Array(), new Uint8Array(900_000).fill(255)],
+}
+const codecs = ['json', 'text', 'bytes'] as const
+
+test('the Python client passes its tests, and exchanges values with the Node.js client', {
+  ...needs('python'),
+  timeout: timeoutMs + 60_000,
+}, async () => {
+  const cluster = await PlannedCluster.format({ arguments: ['--auto-create-topics'] })
+  onTestFinished(() => cluster.stop())
+  const { folder, nodes } = cluster
+  const environment = {
+    PYTHONPATH: join(folder, 'packages'),
+    PYTHONDONTWRITEBYTECODE: '1',
+    QUORATE_HTTP_NODES: nodes.map(({ http }) => `https://${http}`).join(','),
+    QUORATE_SERVER: cluster.servers.join(','),
+    QUORATE_CREDENTIALS: join(folder, 'app.json'),
+  }
+  const install = '-m pip install --no-index --no-deps --no-build-isolation --target packages'
+  await Promise.all([
+    startLocked(cluster),
+    succeeds(
+      runCommand(pythonCommand, [...install.split(' '), pythonPackage], { folder, timeoutMs }),
+    ),
+  ])
+
+  await using client = await connect(cluster.servers, { credentials: join(folder, 'admin.json') })
+  await using producer = client.producer()
+  for (const codec of codecs) {
+    await client.admin.createTopic(`app-${codec}`, { partitions: 1 })
+    const shared = withTombstones(topic<unknown>(`app-${codec}`, { codec }))
+    for (const value of values[codec])
+      await producer.send(shared, value, { key: 'clé', headers: { by: 'Zoë' } })
+  }
+
+  const pytest = [
+    '-m',
+    'pytest',
+    '-p',
+    'no:cacheprovider',
+    '--tb=short',
+    join(pythonPackage, 'tests'),
+  ]
+  const withPid = { ...environment, FIRST_NODE_PID: String(cluster.node('n1').pid) }
+  await succeeds(runCommand(pythonCommand, pytest, { folder, timeoutMs, environment: withPid }))
+
+  for (const codec of codecs) {
+    const stored: unknown[] = []
+    const raw = withTombstones(topic(`app-${codec}`, { codec: 'bytes' }))
+    for await (const { key, headers, value } of client.stream(raw, { from: 'earliest' })) {
+      if (stored.push([key, headers, value && Buffer.from(value).toString('base64')]) === 6) break
+    }
+    expect(stored.slice(3), codec).toEqual(stored.slice(0, 3))
+  }
+})
