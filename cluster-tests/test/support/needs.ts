@@ -9,6 +9,7 @@ import { chromiumPath } from '../../src/console/browser.ts'
 import { isKafkaInstalled } from '../../src/kafka/apache-kafka.ts'
 import { powerCutProblem } from '../../src/power-cut/library.ts'
 import { isPostgresInstalled } from '../../src/process/postgres-server.ts'
+import { pythonCommand } from '../../src/process/python.ts'
 import { releasedProblem } from '../../src/released/released-program.ts'
 import { isNatsServerInstalled } from '../../src/stock-clients/nats-server.ts'
 import { isInstalled, languages } from '../../src/stock-clients/stock-client.ts'
@@ -121,6 +122,11 @@ const prerequisites = {
   curl: {
     isMet: () => pathOf('curl') !== undefined,
     advice: `curl is not installed. ${apt('curl')}`,
+  },
+  python: {
+    isMet: () => existsSync(pythonCommand),
+    advice:
+      "The Python client's tools are not installed. Install Python 3.11 or newer with venv, then run .ci/install python.",
   },
   schemathesis: {
     isMet: () => existsSync(schemathesisPython),
