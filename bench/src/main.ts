@@ -21,6 +21,7 @@ import { manyPartitions } from './partitions.ts'
 import { fabric } from './peers/fabric.ts'
 import { kafkaTools } from './peers/kafka-tools.ts'
 import { type PeersOptions, peers } from './peers/peers.ts'
+import { python } from './python/python.ts'
 import { type BenchmarkResult, defaultFile, newReport, tableText, writeReport } from './report.ts'
 import { security } from './security/security.ts'
 import { simulation } from './simulation.ts'
@@ -30,13 +31,15 @@ import { transactions } from './transactions.ts'
 
 const usage = `npm run bench -- WHAT [options]
   WHAT          peers, kafka, fabric, cost, throughput, latency, transactions, failover, steady, growth, partitions,
-                timers, schedules, delay, security, backup, compaction, console, simulation, large-cluster, limit or all
+                timers, schedules, delay, security, backup, compaction, console, python, simulation, large-cluster,
+                limit or all
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and cost, 1.5 for fabric,
                 1 for growth, and 30 for schedules)
-  --rounds N    of throughput, latency, transactions, simulation, cost, console and fabric (default 3),
+  --rounds N    of throughput, latency, transactions, simulation, cost, console, python and fabric (default 3),
                 of partitions and growth (default 1), of peers, kafka and compaction (default 5), and of backup (default 6)
   --minutes N   of steady and compaction (default 10), and security (default 4)
-  --records N   of delay and timers (default 1000000), of schedules (default 10000), and of kafka (default 200000)
+  --records N   of delay and timers (default 1000000), of schedules and python (default 10000),
+                and of kafka (default 200000)
   --keys N      of compaction (default 100000)
   --nodes N, --partitions N
                 of large-cluster (default 5 and 1000)
@@ -125,6 +128,7 @@ async function main(): Promise<number> {
     'large-cluster': async () =>
       largeCluster({ nodes: Number(values.nodes), partitions: Number(values.partitions) }),
     delay: () => delay(records(1_000_000)),
+    python: () => python(rounds, records(10_000)),
     timers: () => timers(records(1_000_000)),
     schedules: () => schedules(records(10_000), seconds),
     backup: () => backup({ ...options, ...backupOptionsOf(values) }),

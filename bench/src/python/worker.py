@@ -1,0 +1,39 @@
+"""Drains the topic `bench`, and prints the seconds and CPU seconds from the start of the worker to its last handler."""
+
+import asyncio
+import json
+import sys
+import threading
+import time
+
+from quorate import AsyncClient, Client, Message
+
+kind, servers, group, records = sys.argv[1:]
+seen: set[str] = set()
+stop = threading.Event()
+result: dict[str, float] = {}
+
+
+def handle(message: Message) -> None:
+    seen.add(message.id)
+    if len(seen) == int(records):
+        result.update(seconds=time.monotonic() - started, cpuSeconds=time.process_time() - cpu_before)
+        stop.set()
+
+
+async def handle_async(message: Message) -> None:
+    handle(message)
+
+
+async def main() -> None:
+    async with AsyncClient(servers) as client:
+        await client.consume("bench", handle_async, group=group, stop=stop)
+
+
+started, cpu_before = time.monotonic(), time.process_time()
+if kind == "asyncio":
+    asyncio.run(main())
+else:
+    with Client(servers) as client:
+        client.consume("bench", handle, group=group, stop=stop)
+print(json.dumps(result))
