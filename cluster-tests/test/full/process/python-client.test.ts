@@ -1,6 +1,6 @@
 // Installs the wheel of the Python client outside the checkout, and runs its tests against a locked cluster with TLS.
 import { join } from 'node:path'
-import { connect, topic, withTombstones } from '@quorate/client'
+import { connect, type Topic, topic, withTombstones } from '@quorate/client'
 import { PlannedCluster, quorate, runCommand } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
 import { pythonCommand, pythonPackage } from '../../../src/process/python.ts'
@@ -37,6 +37,11 @@ const values = {
   text: ['\ufeffgröße\n', '', '"'.repeat(900_000)],
   bytes: [Uint8Array.of(255, 0), new Uint8Array(), new Uint8Array(900_000).fill(255)],
 }
+const topics: Record<keyof typeof values, Topic<unknown>> = {
+  json: topic('app-json'),
+  text: topic('app-text', { codec: 'text' }) as Topic<unknown>,
+  bytes: topic('app-bytes', { codec: 'bytes' }) as Topic<unknown>,
+}
 const codecs = ['json', 'text', 'bytes'] as const
 
 test('the Python client passes its tests, and exchanges values with the Node.js client', {
@@ -65,7 +70,7 @@ test('the Python client passes its tests, and exchanges values with the Node.js 
   await using producer = client.producer()
   for (const codec of codecs) {
     await client.admin.createTopic(`app-${codec}`, { partitions: 1 })
-    const shared = withTombstones(topic<unknown>(`app-${codec}`, { codec }))
+    const shared = withTombstones(topics[codec])
     for (const value of values[codec])
       await producer.send(shared, value, { key: 'clé', headers: { by: 'Zoë' } })
   }
