@@ -147,7 +147,7 @@ describe('the nats command', needs('nats-command'), () => {
 })
 
 test('the curl commands of the manual send, receive and acknowledge', needs('curl'), async () => {
-  const section = page.slice(page.indexOf('## Use HTTP'), page.indexOf('## A worker in Python'))
+  const section = page.split(/^## /m).find((each) => each.startsWith('Use HTTP'))!
   const blocks = section.match(/(?<=^```sh\n)[\s\S]*?(?=^```$)/gm)!
   const script = blocks.join('').replace('127.0.0.1:8222', cluster.node('n2').http)
   const { exitCode, stdout } = await runCommand('sh', ['-e', '-c', script])
