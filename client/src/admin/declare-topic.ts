@@ -53,7 +53,10 @@ async function update(
   // The topic may have changed since it was read, so the cluster must compare again. A cluster supports `keepData` if
   // it reports `cleanupPolicy`, which has the same feature level.
   const keepData = !allowDataLoss && 'cleanupPolicy' in found
-  const body = { ...changes, ...(keepData && { keepData }) }
+  // A new retention also changes the limits of segments, unless the request gives them.
+  const { segmentBytes, segmentMs } = request
+  const segments = { ...(segmentBytes && { segmentBytes }), ...(segmentMs && { segmentMs }) }
+  const body = { ...changes, ...segments, ...(keepData && { keepData }) }
   return adminCall(core, { verb: 'alter', topic: found.topic, body, repeatable: true }, options)
 }
 

@@ -25,6 +25,10 @@ test('a declaration creates a topic or updates the given options, but not partit
   expect(warningsOf(c)).toEqual([
     expect.stringContaining('orders has partitions 2, not 3; replicas 1, not 3.'),
   ])
+
+  await admin.declareTopic('logs', { partitions: 1, retention: '4h', segmentTime: '1h' })
+  const longer = await admin.declareTopic('logs', { retention: '30d', segmentTime: '1h' })
+  expect(longer).toMatchObject({ retentionMs: 30 * dayMs, segmentMs: 3_600_000 })
 })
 
 test('a change that can delete data needs allowDataLoss, and the other changes are made without it', async () => {
