@@ -2,6 +2,7 @@
 // loads nothing that needs Node. It is not a public API, and any release may change it.
 export { backupGrant, grantRights, roles } from './access-bodies.ts'
 export { nearExpiry } from './certificate-life.ts'
+export { hasErrorLine } from './error-pattern.ts'
 export { pausedDueMs } from './held-limits.ts'
 export { type HttpRouteId, httpApiPrefix, httpRoutes } from './http-routes.ts'
 export { kafkaTopicName } from './kafka-names.ts'
@@ -22,3 +23,4 @@ export {
   parseAmount,
   sizeUnits,
 } from './units.ts'
+export { verdictTitle } from './verdict-titles.ts'

@@ -59,6 +59,7 @@ export {
   rfc3339Ms,
   timestampText,
 } from './duration.ts'
+export { errorPattern, hasErrorLine } from './error-pattern.ts'
 export { FabricAcceptor } from './fabric/acceptor.ts'
 export {
   type Bus,
@@ -87,6 +88,7 @@ export {
   kafkaLevel,
   keptMarksLevel,
   reducedTopicsLevel,
+  searchLevel,
   sendLevel,
   timerControlLevel,
   timersLevel,
@@ -244,6 +246,7 @@ export {
   writeVarint,
   writeVarlong,
 } from './varint.ts'
+export { verdictTitle } from './verdict-titles.ts'
 
 /** Whether a topic name or pattern contains `*` or `>`. It does not check that the pattern is valid. */
 export function hasWildcard(pattern: string): boolean {
