@@ -115,6 +115,8 @@ const letters = {
   key: [...each('key must be a string', 1), ['', passed]],
   error: each('error must be a string', 1),
   errorLine: each('errorLine must be a string', 1),
+  sinceMs: each('sinceMs must be a whole number', -1, '1h', null),
+  untilMs: each('untilMs must be a whole number', -1, '1h', null),
 } satisfies Record<string, Row[]>
 const taken = { ...letters, after, dryRun: each('dryRun must be true or false', 'true', 1) }
 const orderBy = each('orderBy must be "key", "partition" or "none"', 'Key', null, 1)
@@ -184,6 +186,7 @@ const table: Table = {
     offset: [...number('offset'), [0, 'offset needs partition']],
     timeMs: number('timeMs'),
     key: each('key must be a string', 1, 'k'.repeat(4097)),
+    contains: each('contains must be a string', 1, '', 't'.repeat(257)),
     limit: each('limit must be a whole number', 0, 1001, '3'),
     maxValueBytes: number('maxValueBytes'),
     waitMs: each('waitMs must be a whole number', -1, 20_001),
@@ -263,6 +266,7 @@ const table: Table = {
   },
   'dlq-list': {
     ...letters,
+    countErrors: each('countErrors must be true or false', 'true', 1),
     limit: each('limit must be a whole number of at least 1', 0, '5', 1.5),
     after,
   },
