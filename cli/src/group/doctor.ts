@@ -3,6 +3,7 @@
 // It also warns about clocks, certificates, the lock, zones and old nodes. Problems set the exit code only with `--check`.
 import type { Diagnosis, Evidence, Finding, Scale } from '@quorate/client'
 import { counted } from '@quorate/node/text/units'
+import { verdictTitle } from '@quorate/protocol/private'
 import { clockWarnings } from '../common/clock-warnings.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type CheckOptions, searchSettings, targetFlags, withClient } from '../common/connection.ts'
@@ -124,7 +125,7 @@ function nameOf({ group, topic }: Diagnosis): string {
 }
 
 function diagnosisText(diagnosis: Diagnosis): string {
-  const { verdict, code, also, evidence, scale, group } = diagnosis
+  const { also, evidence, scale, group } = diagnosis
   const parts = [
     findingLines(diagnosis),
     [
@@ -135,12 +136,16 @@ function diagnosisText(diagnosis: Diagnosis): string {
         ? [`! sends are refused or slowed: ${printable(evidence.refusal)}`]
         : []),
     ],
-    ...also.map((each) => [`also ${each.verdict} [${each.code}]`, ...findingLines(each)]),
+    ...also.map((each) => [`also ${headingOf(each)}`, ...findingLines(each)]),
   ]
   const body = parts
     .map((lines) => lines.map((line) => (line ? `  ${line}` : '')).join('\n'))
     .join('\n\n')
-  return `${nameOf(diagnosis)}: ${verdict} [${code}]\n${body}`
+  return `${nameOf(diagnosis)}: ${headingOf(diagnosis)}\n${body}`
+}
+
+function headingOf({ verdict, code }: Finding): string {
+  return `${verdict} [${code}] ${verdictTitle(verdict)}`
 }
 
 function findingLines({ cause, advice, commands, remediable }: Finding): string[] {

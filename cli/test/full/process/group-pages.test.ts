@@ -194,7 +194,8 @@ test('a backlog is diagnosed, looked into, parked, forwarded and limited as its 
   await terminal.run('quorate consume orders --group billing --yes')
   await terminal.run('seq 3 | quorate produce orders --key customer-7')
   const shown = {
-    'quorate doctor': /^billing at orders: no-member \[D02\]\n {2}cause: the group has 3 records/,
+    'quorate doctor':
+      /^billing at orders: no-member \[D02\] No consumer is connected\n {2}cause: the group has 3 records/,
     'quorate group describe billing --members': /no member/,
     'quorate group describe billing --inflight': /in flight/,
     'quorate group stacks': /no member/,

@@ -1,5 +1,6 @@
 // Shows what doctor has found, and offers each remedy as a button.
 import type { Diagnosis, Finding } from '@quorate/protocol'
+import { verdictTitle } from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { noFindingsText, shownFindings } from '../../text/findings.ts'
@@ -71,7 +72,7 @@ function FindingItem({
     <li>
       <div class="item-head">
         <Badge tone={verdict === 'scheduled-only' ? 'neutral' : 'warning'}>
-          {code} {verdict}
+          {verdictTitle(verdict)}
         </Badge>
         <span class="grow name">
           {group !== undefined && (
@@ -81,6 +82,9 @@ function FindingItem({
           )}
           <TopicLink topic={topic} />
         </span>
+        <small class="muted">
+          {code} {verdict}
+        </small>
         {hasDetails && (
           <a class="button small" href={href(['groups', group, tab])}>
             {tab === 'members' ? 'See the members' : 'See what is in flight'}
