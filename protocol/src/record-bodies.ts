@@ -56,6 +56,11 @@ const readRequestFields = {
   timeMs: optional(count),
   /** Returns only the records with this key. Without `partition`, only the key's own partition is searched. */
   key: optional(refined(text, { maxLength: 4096 })),
+  /**
+   * Returns only the records that have this text in their value, or in the name or the value of a header. The search is
+   * case-sensitive. It needs feature level 7.
+   */
+  contains: optional(refined(text, { minLength: 1, maxLength: 256, checkSpelling: false })),
   /** The maximum number of records. The default is 100. */
   limit: optional(refined(positive, { maximum: 1000 })),
   /** Cuts each value off after this many bytes. */
@@ -95,8 +100,10 @@ const readFields = {
   records: list(readRecord),
   /** True if no further records are stored in that direction. */
   ended: flag,
-  /** The number of records that this request has examined, including those with another key. */
+  /** The number of records that this request has examined, including those that do not match. */
   scanned: count,
+  /** With `contains`, the number of records that are still to be examined. It includes those that compaction removed. */
+  remaining: optional(count),
   /** The number of records after the requested position that retention had already deleted. It is absent if none were. */
   skipped: optional(positive),
   /** The position after these records. Reading forwards, it is always present, because more records may arrive. */

@@ -14,6 +14,7 @@ import type {
 } from '@quorate/client'
 import { printableJson } from '@quorate/node/observe/printable'
 import { utf8Text } from '@quorate/node/text/encoding'
+import { SearchText } from '@quorate/node/text/record-search'
 import { counted } from '@quorate/node/text/units'
 import { QuorateError, subjectMatches } from '@quorate/protocol'
 import { binaryHeaders, hasWildcard, keepSettings, OffsetGaps } from '@quorate/protocol/private'
@@ -53,6 +54,7 @@ export function define(consume: CliCommand): void {
     )
     .option('--partition <number>', 'read only this partition')
     .option('-k, --key <key>', 'print only the records with this key')
+    .option('--contains <text>', 'print only the records with this text in the value or a header')
     .option(
       '--group <group>',
       'consume as a member of this group, and acknowledge each record that is printed',
@@ -78,6 +80,8 @@ async function runConsume(name: string, options: ConsumeOptions): Promise<void> 
   const { group } = options
   if (group !== undefined) return consumeInGroup(source, { ...options, group }, { max, print })
   const position = streamOptions(options)
+  checkText('--contains', options.contains)
+  const text = options.contains === undefined ? undefined : new SearchText(options.contains)
   const signal = interruption()
   const output = new Output()
   const unwatch = onReaderGone(() => process.exit(0))
@@ -88,6 +92,7 @@ async function runConsume(name: string, options: ConsumeOptions): Promise<void> 
         let count = 0
         const start = await withLastRecords(client, name, options.from, position)
         for await (const record of client.stream(source, { ...start, signal })) {
+          if (text?.isInRecord(record.value, record.rawHeaders) === false) continue
           await output.add(print(record))
           count += 1
           if (count >= max) break
@@ -178,6 +183,7 @@ interface PositionOptions {
   readonly from: string
   readonly partition?: string
   readonly key?: string
+  readonly contains?: string
   readonly follow?: boolean
 }
 
@@ -342,7 +348,7 @@ async function printAll(stream: MessageStream<Uint8Array>, printing: Printing): 
 function startOf(options: MemberOptions): NonNullable<GroupStreamOptions['from']> {
   const { group, from } = options
   checkGroup(group)
-  for (const name of ['partition', 'key'] as const) {
+  for (const name of ['partition', 'key', 'contains'] as const) {
     if (options[name] !== undefined) {
       throw new UsageError(
         `--${name} cannot be combined with --group, because a group reads the whole topic`,

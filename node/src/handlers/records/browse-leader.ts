@@ -12,6 +12,7 @@ import type { LogBrowser } from '../../partition/leader/log-browser.ts'
 import { inGap } from '../../partition/leader/log-reads.ts'
 import type { OffsetsAnswer } from '../../partition/leader/positions.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
+import { SearchText } from '../../text/record-search.ts'
 import { batchAt } from '../common/batch-at.ts'
 import type { Needs } from '../common/context.ts'
 import { waitSliceMs } from '../common/long-polls.ts'
@@ -31,6 +32,7 @@ const pageSchema = s.inline({
   start: s.anyOf(s.oneOf('earliest', 'latest'), s.inline({ timeMs: offset }), s.list(offset)),
   backwards: s.flag,
   key: s.optionalOrUndefined(s.text),
+  contains: s.optionalOrUndefined(s.text),
   limit: s.refined(s.integer, { minimum: 1 }),
   maxValueBytes: s.optionalOrUndefined(offset),
 })
@@ -40,6 +42,8 @@ const nodePageSchema = s.inline({
       rank: s.number,
       bytes: s.integer,
       isCut: s.flag,
+      /** With `contains`, the number of records that remain in the partition if the next page starts at this one. */
+      remaining: s.optionalOrUndefined(s.integer),
       shown: s.verbatim(readRecord),
     }),
   ),
@@ -48,12 +52,16 @@ const nodePageSchema = s.inline({
   ended: s.flag,
   scanned: s.integer,
   skipped: s.integer,
+  /** With `contains`, the number of records that remain in each partition after `positions`. */
+  remaining: s.optionalOrUndefined(s.list(s.integer)),
 })
 export type PageWanted = ValueOf<typeof pageSchema>
 export type NodePage = ValueOf<typeof nodePageSchema>
 
 /** A page ends early once it has read or decoded this many bytes, or has taken this long. */
 const [workBytesMax, workMsMax] = [48 * 1024 * 1024, 250]
+/** A search for text may take this much longer to finish a batch, which the next page would have to decode again. */
+const overtimeMs = 750
 /** The event loop gets a turn after this many bytes. */
 const turnBytes = 1024 * 1024
 /** A leader does not know for whom a page is, so all pages together get the time of one user. */
@@ -127,16 +135,17 @@ class Merge {
   #hasBegun = false
 
   constructor(context: Context, wanted: PageWanted, opened: readonly Opened[]) {
-    const { backwards, key, limit, partitions } = wanted
+    const { backwards, key, contains, limit, partitions } = wanted
     this.#context = context
     this.#wanted = wanted
     this.#untilMs = context.host.monotonicMs() + workMsMax
     this.#walk = {
       backwards,
       key: key === undefined ? undefined : Buffer.from(key),
+      text: contains === undefined ? undefined : new SearchText(contains),
       nowMs: context.held.clusterTimeMs(),
       readBytes: (partitions.length === 1 ? 256 : 64) * 1024,
-      firstSpan: key === undefined ? Math.ceil(limit / partitions.length) : 1024,
+      firstSpan: (key ?? contains) === undefined ? Math.ceil(limit / partitions.length) : 1024,
       scanned: 0,
       workBytes: 0,
     }
@@ -155,7 +164,7 @@ class Merge {
       if (next === undefined) break
       if (next.head !== undefined) {
         if (!this.#take(next)) break
-      } else if (isSpent) break
+      } else if (isSpent && !this.#mayFinishBatch(next)) break
       else if (next.needsLoad) {
         const error = yield* waitFor<QuorateError | undefined>((resume) => next.load(resume))
         if (error !== undefined) throw error
@@ -175,6 +184,7 @@ class Merge {
       ended: this.#partitions.every(({ ended }) => ended),
       scanned: this.#walk.scanned,
       skipped: this.#skipped,
+      remaining: this.#walk.text && this.#partitions.map(({ remaining }) => remaining),
     }
   }
 
@@ -187,6 +197,10 @@ class Merge {
   #isSpent(): boolean {
     if (!this.#hasBegun) return false
     return this.#walk.workBytes >= workBytesMax || this.#context.host.monotonicMs() >= this.#untilMs
+  }
+
+  #mayFinishBatch({ isInBatch }: PartitionWalk): boolean {
+    return isInBatch && this.#context.host.monotonicMs() < this.#untilMs + overtimeMs
   }
 
   /** When the limits on work are reached, the partitions that were not read yet are left for the next page. */
@@ -210,6 +224,7 @@ class Merge {
       rank: from.rank,
       bytes,
       isCut,
+      remaining: this.#walk.text && from.remaining,
       shown: undecodable === undefined ? shown : { ...shown, undecodable },
     })
     from.pass()

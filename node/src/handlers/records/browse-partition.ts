@@ -12,11 +12,13 @@ import { recordToShow } from '../../partition/leader/batch-decoder.ts'
 import type { BatchesRead } from '../../partition/leader/kept-reads.ts'
 import type { LogBrowser } from '../../partition/leader/log-browser.ts'
 import type { StoredBatch } from '../../storage/log/compound-entry.ts'
+import type { SearchText } from '../../text/record-search.ts'
 
 /** What all partitions of one request share. */
 export interface BrowseScan {
   readonly backwards: boolean
   readonly key: Uint8Array | undefined
+  readonly text: SearchText | undefined
   /** The cluster time, which decides whether a record has expired. */
   readonly nowMs: number
   /** How many bytes to read at once. */
@@ -41,6 +43,8 @@ export interface Head {
  * record was stored, and never as newer. A delayed record or a wrong clock therefore cannot hold up its partition.
  */
 const skewMsMax = 1000
+/** A search for text pauses inside a batch after this many bytes, because a batch can inflate to 64 MiB. */
+const sliceBytes = 64 * 1024
 
 export class PartitionWalk {
   readonly partition: number
@@ -78,6 +82,18 @@ export class PartitionWalk {
 
   get ended(): boolean {
     return this.#walk.backwards ? this.position <= this.#end : this.position >= this.#end
+  }
+
+  /** The number of records that the walk has not passed, including those that compaction has removed. */
+  get remaining(): number {
+    if (this.ended) return 0
+    const ends = [this.position, this.#end]
+    return this.#log.gaps.recordsBetween(Math.min(...ends), Math.max(...ends))
+  }
+
+  /** True if the current batch is decoded, so that `seek` can continue in it. */
+  get isInBatch(): boolean {
+    return typeof this.#records === 'object'
   }
 
   /** True if `load` must be called before `seek`. */
@@ -144,7 +160,7 @@ export class PartitionWalk {
     else this.#span = this.#batches.length === 1 ? 1 : covered
   }
 
-  /** Examines the current batch until it finds a head or reaches the batch's end. */
+  /** Examines the current batch until it finds a head, reaches the batch's end, or has searched `sliceBytes`. */
   seek(): void {
     const walk = this.#walk
     const batch = this.#batches.at(-1)!
@@ -173,13 +189,24 @@ export class PartitionWalk {
   }
 
   #find(batch: StoredBatch, records: WalkedBatch): Head | undefined {
-    const { key, nowMs } = this.#walk
+    const { key, text, nowMs } = this.#walk
     const hash = key && (murmur2(key) || 1)
-    for (; !this.ended && this.#isIn(batch); this.#advance(1)) {
+    let searchedBytes = 0
+    for (; !this.ended && this.#isIn(batch) && searchedBytes < sliceBytes; this.#advance(1)) {
       const offset = this.#offset
       if (hash !== undefined && records.keyHashOf(offset) !== hash) continue
       if (records.expiryOf(offset) <= nowMs) continue
+      if (text !== undefined) {
+        // Most records do not match, and their encoded bytes show that without decoding them.
+        const encoded = records.bytes.subarray(
+          records.positionOf(offset),
+          records.positionOf(offset + 1),
+        )
+        searchedBytes += encoded.byteLength
+        if (!text.isIn(encoded)) continue
+      }
       const record = recordToShow(records, offset)
+      if (text?.isInRecord(record.value, record.headers) === false) continue
       if (key === undefined || Buffer.compare(record.key!, key) === 0) return { record }
     }
     return undefined

@@ -123,9 +123,10 @@ class Reading {
     let scanned = 0
     for (let hasWaited = false; ; hasWaited = true) {
       const { shares, pages } = yield* this.#askUntilAnswered(start)
-      const page = merged(pages, body.limit ?? defaultLimit)
+      const page = merged(pages, body)
       const positions = this.#positionsAfter({ shares, pages }, page)
-      scanned += pages.reduce((sum, each) => sum + each.scanned, 0)
+      const progress = progressOf({ shares, pages }, page)
+      scanned += progress.scanned
       const skipped = pages.reduce((sum, each) => sum + each.skipped, 0)
       const ended = page.left.length === 0 && pages.every((each) => each.ended)
       const isEmpty = page.records.length === 0 && skipped === 0 && ended
@@ -134,7 +135,8 @@ class Reading {
         const records = yield* this.#completed(shares, page)
         yield* checkStillAllowed(this.#context, this.#request)
         const paging = !(backwards && ended) && { next: encodeCursor(this.#scope, positions) }
-        return { records, ended, scanned, ...(skipped > 0 && { skipped }), ...paging }
+        const search = body.contains !== undefined && { remaining: progress.remaining }
+        return { records, ended, scanned, ...search, ...(skipped > 0 && { skipped }), ...paging }
       }
       yield* this.#wait(shares, positions, Math.min(leftMs, waitSliceMs))
       yield* sleep(hasWaited ? pauseMs : 0)
@@ -165,9 +167,10 @@ class Reading {
   *#ask(from: PageWanted['start']): Task<CallResult<Pages>> {
     const shares = this.#shares()
     if (shares instanceof QuorateError) return { error: shares }
-    const { key, limit = defaultLimit, maxValueBytes } = this.#request.body
+    const { key, contains, limit = defaultLimit, maxValueBytes } = this.#request.body
     const { id: topicId, name: topic } = this.#topic
-    const wanted = { topicId, topic, backwards: this.#scope.backwards, key, limit, maxValueBytes }
+    const { backwards } = this.#scope
+    const wanted = { topicId, topic, backwards, key, contains, limit, maxValueBytes }
     const calls = shares.map(([node, partitions]) => {
       const start = Array.isArray(from) ? this.#pick(from, partitions) : from
       return callPeer(this.#context, node, pageMethod, { ...wanted, partitions, start })
@@ -212,7 +215,7 @@ class Reading {
         positions[this.#placeOf(partition)] = pages[index]!.positions[at]!
     }
     // A partition continues at its first record that did not make it into this page.
-    for (const { partition, offset } of left.toReversed())
+    for (const { partition, offset } of left.map(({ shown }) => shown).reverse())
       positions[this.#placeOf(partition)] = backwards ? offset + 1 : offset
     return positions
   }
@@ -269,16 +272,41 @@ interface Merged {
   /** True if the first record was cut to fit into a reply. Such a record always begins a page. */
   readonly isFirstCut: boolean
   /** The records that the nodes have returned, but that belong to a later page. */
-  readonly left: readonly ReadRecord[]
+  readonly left: NodePage['records']
 }
 
-function merged(pages: readonly NodePage[], limit: number): Merged {
+/** Counts the examined and the remaining records. What the next page of a search examines again counts as remaining. */
+function progressOf(
+  { shares, pages }: Pages,
+  { left }: Merged,
+): { scanned: number; remaining: number } {
+  const restarts = new Map(left.toReversed().map((each) => [each.shown.partition, each.remaining]))
+  let scanned = pages.reduce((sum, each) => sum + each.scanned, 0)
+  let remaining = 0
+  for (const [index, [, led]] of shares.entries()) {
+    for (const [at, partition] of led.entries()) {
+      const unseen = pages[index]?.remaining?.[at] ?? 0
+      const ahead = restarts.get(partition) ?? unseen
+      remaining += ahead
+      scanned -= ahead - unseen
+    }
+  }
+  return { scanned: Math.max(0, scanned), remaining }
+}
+
+function merged(
+  pages: readonly NodePage[],
+  { limit = defaultLimit, contains }: RequestOf<'read'>,
+): Merged {
   const queues = pages.map(({ records, ended }) => ({ records: [...records], ended }))
   const records: ReadRecord[] = []
   let roomBytes = recordsBytesMax
   let isFirstCut = false
   // Stop when a node that has more records runs out, because its next one may come before those of the others.
-  while (records.length < limit && queues.every((each) => each.ended || each.records.length > 0)) {
+  // A search for text goes on, because a node without matches would make the others repeat their work for every page.
+  const mayGoOn = (): boolean =>
+    contains !== undefined || queues.every((each) => each.ended || each.records.length > 0)
+  while (records.length < limit && mayGoOn()) {
     const [lowest] = queues
       .filter((each) => each.records.length > 0)
       .sort((one, other) => one.records[0]!.rank - other.records[0]!.rank)
@@ -291,7 +319,7 @@ function merged(pages: readonly NodePage[], limit: number): Merged {
   return {
     records,
     isFirstCut,
-    left: queues.flatMap((each) => each.records.map(({ shown }) => shown)),
+    left: queues.flatMap((each) => each.records),
   }
 }
 
