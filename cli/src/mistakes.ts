@@ -81,8 +81,8 @@ function unquotedCronText(command: Command): string | undefined {
   return "too many arguments; put the expression in quotes, as in --cron '30 2 * * *'"
 }
 
-/** The options whose value may be empty. An empty string is a valid key, and a valid name of a JSON field. */
-const mayBeEmpty = new Set(['--key', '--key-field'])
+/** The options whose value may be empty. An empty string is a valid key, error text or name of a JSON field. */
+const mayBeEmpty = new Set(['--key', '--error-line', '--key-field'])
 
 /**
  * Describes an option value that is certainly a mistake, such as an empty one, or returns undefined. It is called

@@ -9,7 +9,7 @@ import {
   positive,
   requestLimits,
 } from './body-fields.ts'
-import { errorLineLevel, heldLevel } from './feature-levels.ts'
+import { searchLevel } from './feature-levels.ts'
 import { headerFilter } from './group-bodies.ts'
 import { contentFields } from './record-bodies.ts'
 import {
@@ -82,33 +82,59 @@ const filterFields = {
   key: optional(argument(refined(text, { maxLength: 65_536 }))),
   /** Selects the dead letters whose error contains this text. */
   error: optional(argument(refined(text, { maxLength: 512 }))),
-  /** Selects the dead letters whose error has exactly this first line. It needs feature level 7. */
+  /**
+   * Selects the dead letters whose error has exactly this first line. With `*` in place of every id and number, it
+   * selects the errors that differ only in those. It needs feature level 7.
+   */
   errorLine: optional(argument(refined(text, { maxLength: 512, checkSpelling: false }))),
 }
 /** Selects the dead letters that match every given field. An empty filter selects all of them. */
 export interface DeadLetterFilter extends Shape<typeof filterFields> {}
 
-/** Returns the feature level that a filter needs. An older node would ignore `errorLine`, and select too much. */
-export function levelOfFilter({ errorLine }: DeadLetterFilter): number {
-  return errorLine === undefined ? heldLevel : errorLineLevel
+const time = optional(argument(refined(count, { checkSpelling: false })))
+const periodFields = {
+  /** Selects the messages that became dead letters at or after this time. It needs feature level 7. */
+  sinceMs: time,
+  /** Selects the messages that became dead letters before this time. It needs feature level 7. */
+  untilMs: time,
 }
 
-const limitFields = {
-  /** The maximum number of dead letters in one page. The default is 100. */
+/** Returns the feature level that a filter needs, if any. An older peer would ignore these fields, and select too much. */
+export function levelOfFilter({
+  errorLine,
+  sinceMs,
+  untilMs,
+}: DeadLetterFilter & Shape<typeof periodFields>): number | undefined {
+  return (errorLine ?? sinceMs ?? untilMs) === undefined ? undefined : searchLevel
+}
+
+const listFields = {
+  /** The maximum number of dead letters in one page. The default is 100, or 1,000 with `countErrors`. */
   limit: optional(argument(positive)),
+  /** Counts the page's dead letters in `errors` instead of listing them. Add up all pages for the totals. */
+  countErrors: optional(refined(flag, { checkSpelling: false })),
 }
 export interface DeadLettersRequest
   extends DeadLetterFilter,
     PageRequest,
-    Shape<typeof limitFields> {}
+    Shape<typeof periodFields & typeof listFields> {}
 export const deadLettersRequest = request<DeadLettersRequest>(
-  { ...filterFields, ...pageFields, ...limitFields },
+  { ...filterFields, ...periodFields, ...pageFields, ...listFields },
   'DeadLettersRequest',
 )
 
+const errorCountFields = {
+  /** The first line of the errors, with `*` for each id and number. As a filter, it selects exactly these errors. */
+  errorLine: text,
+  count,
+  /** The time at which the newest of these messages became a dead letter. */
+  failedTimestampMs: number,
+}
 const deadLettersFields = {
   /** The dead letters, newest first. Even an empty page may be followed by another. */
   deadLetters: list(deadLetter),
+  /** With `countErrors`, counts the page's dead letters by their error. Older nodes leave it out. */
+  errors: optional(list(object<Shape<typeof errorCountFields>>(errorCountFields))),
   next,
 }
 export interface DeadLettersReply extends Shape<typeof deadLettersFields> {}
@@ -122,8 +148,8 @@ const dryRunFields = { dryRun: option }
 export interface TakeDeadLetters
   extends DeadLetterFilter,
     PageRequest,
-    Shape<typeof dryRunFields> {}
-const takeFields = { ...filterFields, ...pageFields, ...dryRunFields }
+    Shape<typeof periodFields & typeof dryRunFields> {}
+const takeFields = { ...filterFields, ...periodFields, ...pageFields, ...dryRunFields }
 export const takeDeadLetters = closed(request<TakeDeadLetters>(takeFields, 'TakeDeadLetters'))
 
 const takenFields = {

@@ -110,6 +110,20 @@ export function timeOf(flag: string, text: string, nowMs: number): Date | undefi
   return time
 }
 
+/** Parses a flag that takes nothing but an age or a time. */
+export function optionalTime(
+  flag: string,
+  text: string | undefined,
+  nowMs: number,
+): Date | undefined {
+  if (text === undefined) return undefined
+  const time = timeOf(flag, text, nowMs)
+  if (time !== undefined) return time
+  throw new UsageError(
+    `${flag} must be an age such as -1h or a time such as 2026-12-18T09:00:00Z, not ${text}`,
+  )
+}
+
 /**
  * Refuses an argument that is not UTF-8. Node.js turns its invalid bytes into U+FFFD, so two
  * different keys would become one. Input lines are not checked here, and may contain that

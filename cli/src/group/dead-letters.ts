@@ -1,7 +1,7 @@
 // `quorate dlq` lists, shows, replays and removes the dead letters of a group.
 import type { DeadLetter, DeadLetterFilter } from '@quorate/client'
 import { counted } from '@quorate/node/text/units'
-import { checkGroup, checkText, givenOnly, wholeNumber } from '../common/arguments.ts'
+import { checkGroup, checkText, givenOnly, optionalTime, wholeNumber } from '../common/arguments.ts'
 import { type CliCommand, collect } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { type ClientOptions, searchSettings, withClient } from '../common/connection.ts'
@@ -14,6 +14,8 @@ interface FilterOptions extends ClientOptions {
   readonly key?: string
   readonly error?: string
   readonly errorLine?: string
+  readonly since?: string
+  readonly until?: string
   readonly id?: readonly string[]
 }
 
@@ -72,7 +74,15 @@ function filtered(command: CliCommand): CliCommand {
     .option('--topic <topic>', 'only dead letters from this topic')
     .option('-k, --key <key>', 'only dead letters with this key')
     .option('--error <text>', 'only dead letters whose error contains this text')
-    .option('--error-line <text>', 'only dead letters whose error has exactly this first line')
+    .option(
+      '--error-line <text>',
+      'only dead letters whose error has exactly this first line; write * for every id and number to select a group of errors',
+    )
+    .option(
+      '--since <time>',
+      'only dead letters that failed at or after this time, such as -1h (an hour ago) or 2026-12-18T09:00:00Z',
+    )
+    .option('--until <time>', 'only dead letters that failed before this time')
     .option(
       '--id <id>',
       'only the dead letter with this id, such as parcels/3/17; can be repeated',
@@ -124,7 +134,7 @@ function runRemove(name: string, options: TakeOptions): Promise<void> {
   const hasFilter = Object.keys(filterOf(options)).length > 0
   if (hasFilter === (options.all === true)) {
     throw new UsageError(
-      'dlq rm takes either --all or at least one of --id, --topic, --key, --error and --error-line',
+      'dlq rm takes either --all or at least one of --id, --topic, --key, --error, --error-line, --since and --until',
     )
   }
   return take(name, options, 'deleteDeadLetters', ['remove', 'removed'])
@@ -150,9 +160,12 @@ async function take(
   printResult(options.output, { group: name, count, dryRun }, text)
 }
 
-function filterOf({ id: ids, topic, key, error, errorLine }: FilterOptions): DeadLetterFilter {
+function filterOf(options: FilterOptions): DeadLetterFilter & { since?: Date; until?: Date } {
+  const { id: ids, topic, key, error, errorLine } = options
   checkText('--key', key)
-  return givenOnly({ ids, topic, key, error, errorLine })
+  const since = optionalTime('--since', options.since, Date.now())
+  const until = optionalTime('--until', options.until, Date.now())
+  return givenOnly({ ids, topic, key, error, errorLine, since, until })
 }
 
 export function deadLetterRow(deadLetter: DeadLetter): OutputRow {

@@ -17,8 +17,8 @@ import {
   checkTopic,
   givenOnly,
   headerOf,
+  optionalTime,
   optionalWholeNumber,
-  timeOf,
   wholeNumber,
 } from '../common/arguments.ts'
 import { type CliCommand, collect } from '../common/command.ts'
@@ -294,8 +294,8 @@ function selectorOf(options: SelectorOptions, nowMs: number = Date.now()): ParkO
     partition: optionalWholeNumber('--partition', options.partition, 0, 1023),
     offsets: offsetsOf(options),
     ids,
-    since: since === undefined ? undefined : timeIn('--since', since, nowMs),
-    until: until === undefined ? undefined : timeIn('--until', until, nowMs),
+    since: optionalTime('--since', since, nowMs),
+    until: optionalTime('--until', until, nowMs),
     key,
     headers: header && headersOf(header),
     attempts: optionalWholeNumber('--attempts', options.attempts, 1),
@@ -315,14 +315,6 @@ function offsetsOf({ offsets, partition }: SelectorOptions): ParkOptions['offset
   if (range === undefined) return { first, last: first }
   if (!to) return { first }
   return { first, last: wholeNumber('the end of --offsets', to, first) }
-}
-
-function timeIn(flag: string, text: string, nowMs: number): Date {
-  const time = timeOf(flag, text, nowMs)
-  if (time !== undefined) return time
-  throw new UsageError(
-    `${flag} must be an age such as -1h or a time such as 2026-12-18T09:00:00Z, not ${text}`,
-  )
 }
 
 /**

@@ -7,7 +7,6 @@ import type {
   CanStopZoneReply,
   ClusterStatus,
   DeadLetter,
-  DeadLetterFilter,
   Decision,
   DegradeReply,
   DegradeRequest,
@@ -62,6 +61,7 @@ import { partitionList } from '../stream/stream.ts'
 import { adminCall, allPages, timeLeft } from './call.ts'
 import {
   type DeadLetterActionOptions,
+  type DeadLetterSelector,
   deadLetterAction,
   deadLetterDeletion,
   listDeadLetters,
@@ -533,7 +533,7 @@ export class Admin {
    */
   async listDeadLetters(
     group: string,
-    options: DeadLetterFilter & CallSettings & { readonly limit?: number } = {},
+    options: DeadLetterSelector & CallSettings & { readonly limit?: number } = {},
   ): Promise<readonly DeadLetter[]> {
     return listDeadLetters(this.#core, group, options)
   }

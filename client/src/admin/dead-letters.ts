@@ -10,7 +10,17 @@ import {
   QuorateError,
   type TakeDeadLetters,
 } from '@quorate/protocol'
-import { flag, groupName, invalid, isGiven, shown, text, wholeNumber } from '../common/arguments.ts'
+import { hasErrorLine } from '@quorate/protocol/private'
+import {
+  flag,
+  groupName,
+  invalid,
+  isGiven,
+  shown,
+  text,
+  timeMs,
+  wholeNumber,
+} from '../common/arguments.ts'
 import { type CallSettings, callSettings, checkOptions } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import { noteReadHeaders } from '../records/passed-on-headers.ts'
@@ -18,19 +28,36 @@ import { topic, topicName } from '../records/topic.ts'
 import { RecordStream, readerSettings } from '../stream/stream.ts'
 import { adminCall, halfDone, timeLeft } from './call.ts'
 
+/** Selects dead letters by their content, and by the time at which they failed. */
+export interface DeadLetterSelector extends DeadLetterFilter {
+  /** Selects the messages that became dead letters at or after this time. It needs feature level 7. */
+  readonly since?: Date
+  /** Selects the messages that became dead letters before this time. It needs feature level 7. */
+  readonly until?: Date
+}
+type RequestFilter = Omit<TakeDeadLetters, 'after' | 'dryRun'>
+
 /** Options of `admin.replayDeadLetters` and `admin.deleteDeadLetters`. */
-export type DeadLetterActionOptions = DeadLetterFilter &
+export type DeadLetterActionOptions = DeadLetterSelector &
   CallSettings & {
     /** Counts the matching dead letters without changing anything. Default: false. */
     readonly dryRun?: boolean
   }
 
-const filter = { ids: true, topic: true, key: true, error: true, errorLine: 'exact' } as const
+const filter = {
+  ids: true,
+  topic: true,
+  key: true,
+  error: true,
+  errorLine: 'exact',
+  since: 'exact',
+  until: 'exact',
+} as const
 
 export async function listDeadLetters(
   core: ClientCore,
   group: string,
-  options: DeadLetterFilter & CallSettings & { readonly limit?: number },
+  options: DeadLetterSelector & CallSettings & { readonly limit?: number },
 ): Promise<readonly DeadLetter[]> {
   const request = { verb: 'dlq-list', group: groupName(group) } as const
   checkOptions('listDeadLetters', options, { ...callSettings, ...filter, limit: true })
@@ -44,9 +71,7 @@ export async function listDeadLetters(
     const timed = { ...options, timeout: leftMs() }
     const page = await adminCall(core, { ...request, body }, timed)
     for (const { large, copyOffset, ...letter } of page.deadLetters) {
-      // A node of an older version ignores `errorLine` in this request.
-      if (wanted.errorLine !== undefined && letter.error.split('\n', 1)[0] !== wanted.errorLine)
-        continue
+      if (!passesNewerFilters(letter, wanted)) continue
       const whole = large
         ? await withContent(core, letter, copyOffset, leftMs(), options.signal)
         : letter
@@ -56,6 +81,15 @@ export async function listDeadLetters(
   } while (after !== undefined && letters.length < limit)
   for (const { headers } of letters) noteReadHeaders(headers)
   return letters
+}
+
+/** Applies the filters that a node of an older version ignores in a listing. It refuses them in a replay or deletion. */
+function passesNewerFilters(
+  { error, failedTimestampMs }: DeadLetter,
+  { errorLine, sinceMs = 0, untilMs = Infinity }: RequestFilter,
+): boolean {
+  if (failedTimestampMs < sinceMs || failedTimestampMs >= untilMs) return false
+  return errorLine === undefined || hasErrorLine(error, errorLine)
 }
 
 /**
@@ -111,13 +145,13 @@ export function deadLetterAction(call: string, options: DeadLetterActionOptions)
  */
 export function deadLetterDeletion(options: DeadLetterActionOptions): TakeDeadLetters {
   const request = deadLetterAction('deleteDeadLetters', options)
-  const names = Object.keys(filter)
-  const unset = names.find((name) => name in options)
-  if (unset === undefined || names.some((name) => name in request)) return request
+  const unset = Object.keys(filter).find((name) => name in options)
+  if (unset === undefined || Object.keys(filterOf(options)).length > 0) return request
   throw invalid(`${unset} has no value; to delete all dead letters leave it out`)
 }
 
-function filterOf({ ids, topic, key, error, errorLine }: DeadLetterFilter): DeadLetterFilter {
+function filterOf(selector: DeadLetterSelector): RequestFilter {
+  const { ids, topic, key, error, errorLine, since, until } = selector
   if (isGiven(ids) && !Array.isArray(ids)) throw invalid(`ids is ${shown(ids)}, not a list`)
   return {
     ...(isGiven(ids) ? { ids: ids.map((id) => text('one of ids', id)) } : {}),
@@ -127,6 +161,8 @@ function filterOf({ ids, topic, key, error, errorLine }: DeadLetterFilter): Dead
     ...(isGiven(errorLine)
       ? { errorLine: errorLine === '' ? '' : text('errorLine', errorLine) }
       : {}),
+    ...(isGiven(since) ? { sinceMs: timeMs('since', since) } : {}),
+    ...(isGiven(until) ? { untilMs: timeMs('until', until) } : {}),
   }
 }
 

@@ -19,6 +19,7 @@ test('errorLine selects the dead letters with exactly that first line, and error
     (await admin.listDeadLetters('g', filter)).map(({ value }) => value).sort()
   expect(await values({ error: line })).toEqual(['1', '1', '12', '123'])
   expect(await values({ errorLine: line })).toEqual(['1', '1'])
+  expect(await values({ errorLine: 'TerminalError: no such customer *' })).toHaveLength(4)
   expect(await admin.deleteDeadLetters('g', { errorLine: '' })).toEqual({ count: 0 })
   expect(await admin.replayDeadLetters('g', { errorLine: line })).toEqual({ count: 2 })
   expect(await values({})).toEqual(['12', '123'])

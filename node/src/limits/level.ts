@@ -31,7 +31,8 @@ import { firstLevel } from '@quorate/protocol/private'
  * - 7: compound entries and the section of schedules have the user who set a schedule, and cursor entries have
  *   resets that keep marks. The metadata has the time of the last backup, with the command `set-backup-time`, and
  *   the number of replicas that a topic had before a restore. Requests between nodes list schedules, filter dead
- *   letters by `errorLine`, and ask for a longer pause at the cut of a backup.
+ *   letters by `errorLine` and time, list them without content, search records by text, and ask for a longer pause
+ *   at the cut of a backup.
  *   Pausing and firing add the change `reschedule` to compound entries, rows to the section of schedules, and a request
  *   between nodes. A timer that a transaction holds with the due time `cancellingDueMs` is a cancellation.
  *   For Kafka clients, the metadata stores broker ids, Kafka addresses (`set-kafka-address`) and the `protocol` of

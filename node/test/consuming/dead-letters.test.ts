@@ -261,3 +261,15 @@ test('a large one that waits for its move is listed with its own value when its 
   const letters = await scene.client.admin.listDeadLetters('g', { ids: ['jobs/0/0'] })
   expect(letters.map(({ value }) => value?.length)).toEqual([JSON.stringify(job).length])
 })
+
+test('since includes its time and until does not, in a listing, a deletion and a replay', async () => {
+  const scene = await sceneOf(1, 1)
+  const { admin } = scene.client
+  for (const _ of range(3)) await bury(scene, 1)
+  const [third, second, first] = await admin.listDeadLetters('g')
+  const [since, until] = [new Date(second!.failedTimestampMs), new Date(third!.failedTimestampMs)]
+  expect(await admin.listDeadLetters('g', { since, until })).toEqual([second])
+  expect(await admin.deleteDeadLetters('g', { since, until })).toEqual({ count: 1 })
+  expect(await admin.replayDeadLetters('g', { since })).toEqual({ count: 1 })
+  expect(await admin.listDeadLetters('g')).toEqual([first])
+})

@@ -2,7 +2,7 @@
 // also open their Kafka ports.
 
 import { type Client, topic } from '@quorate/client'
-import { kafkaLevel, latestLevel } from '@quorate/node/limits/level'
+import { kafkaLevel, latestLevel, searchLevel } from '@quorate/node/limits/level'
 import {
   PlannedCluster,
   type PlannedOptions,
@@ -176,6 +176,11 @@ test.for(releases)(
     )
     const checkRelay =
       release.level >= levelOf.heldRecords ? await startRelay(cluster, client, older) : undefined
+    if (checkRelay !== undefined && release.level < searchLevel) {
+      // A node that ignored the filter would delete all dead letters.
+      const deletion = client.admin.deleteDeadLetters('orders', { until: new Date(0) })
+      await expect(deletion).rejects.toThrow('has no field "untilMs"')
+    }
     await older.call('startLoad', { topic: 'old', partitions, everyMs })
     const load = new RecordedLoad(client, { topic: 'new', partitions, everyMs })
     stoppedAfterwards(load, onTestFinished).start()

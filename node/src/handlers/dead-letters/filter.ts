@@ -1,8 +1,8 @@
-// Selects the dead letters that a request names, in the same way for listing, replaying and deleting. Ids can be tested
-// without reading the log, but testing a key or an error text may require reading the record.
+// Selects the dead letters that a request names, in the same way for listing, replaying and deleting. Ids and times can
+// be tested without reading the log, but testing a key or an error text may require reading the record.
 
 import { type LetterCopy, QuorateError } from '@quorate/protocol'
-import { groupBy, type Shape, s } from '@quorate/protocol/private'
+import { groupBy, hasErrorLine, type Shape, s } from '@quorate/protocol/private'
 import type { AnyRequest } from '../../api/request.ts'
 import type { Needs } from '../common/context.ts'
 import type { GroupAtTopic } from '../common/group-lookup.ts'
@@ -16,6 +16,8 @@ export const filterFields = {
   key: s.optionalOrUndefined(s.text),
   error: s.optionalOrUndefined(s.text),
   errorLine: s.optionalOrUndefined(s.text),
+  sinceMs: s.optionalOrUndefined(s.count),
+  untilMs: s.optionalOrUndefined(s.count),
 }
 export type Filter = Shape<typeof filterFields>
 
@@ -32,6 +34,10 @@ export function originTest(context: Context, { groupIds, ids }: Filter): OriginT
   }
 }
 
+export function isInPeriod({ sinceMs = 0, untilMs = Infinity }: Filter, failedMs: number): boolean {
+  return failedMs >= sinceMs && failedMs < untilMs
+}
+
 /** Returns a predicate that matches a dead letter by its key and error text, or undefined if the filter tests neither. */
 export function contentTest({
   key,
@@ -42,7 +48,7 @@ export function contentTest({
   const wanted = key === undefined ? undefined : Buffer.from(key)
   return ({ record, error: text }) =>
     text.includes(error) &&
-    (errorLine === undefined || text.split('\n', 1)[0] === errorLine) &&
+    (errorLine === undefined || hasErrorLine(text, errorLine)) &&
     (!wanted || (record.key !== null && wanted.equals(record.key)))
 }
 

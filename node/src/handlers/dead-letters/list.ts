@@ -2,7 +2,7 @@
 // it leads, and then the leader of `$dlq.<group>` searches its index. Each search must read records from the log, so it
 // stops after a limited time and reports how far back it got. The page ends where the first of them stopped, so it can
 // be empty even though more pages follow. A dead letter keeps its sort key when it moves to `$dlq.<group>`, so pages
-// neither miss nor repeat one.
+// neither miss nor repeat one. With `countErrors`, the same pages are counted instead of returned.
 
 import {
   type DeadLettersReply,
@@ -13,7 +13,15 @@ import {
   type ListedDeadLetter,
   messageIdOf,
 } from '@quorate/protocol'
-import { deadLetter, type Shape, s, type ValueOf } from '@quorate/protocol/private'
+import {
+  deadLetter,
+  errorPattern,
+  groupBy,
+  type Shape,
+  s,
+  searchLevel,
+  type ValueOf,
+} from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest, Respond } from '../../api/request.ts'
 import { deadlineIn, sleep, type Task, unwrap, waitFor } from '../../api/task.ts'
@@ -41,6 +49,7 @@ import {
   checkCovered,
   contentTest,
   filterFields,
+  isInPeriod,
   type OriginTest,
   originTest,
   topicOf,
@@ -70,6 +79,8 @@ const searchFields = {
   ...filterFields,
   after: s.optionalOrUndefined(rankSchema),
   limit: s.refined(s.integer, { minimum: 1 }),
+  /** Asks for dead letters without their content and stack trace, because they will only be counted. */
+  isBrief: s.optionalOrUndefined(s.flag),
 }
 const foundFields = {
   letters: s.list(s.inline({ rank: rankSchema, letter: s.verbatim(deadLetter) })),
@@ -117,15 +128,18 @@ const recordBytesMax = limits.pageBytesMax / 8
  * loop after every `readsInOneTurn` reads.
  */
 function* searchPiles(search: Search, piles: Pile[], readsInOneTurn: number): Task<Found> {
-  const { after } = search
+  const { after, sinceMs = 0, untilMs = Infinity } = search
+  const newestMs = Math.min(untilMs, after?.[0] ?? untilMs)
   /**
    * The newest candidates so far. It holds one more than `readsMax`, so that the search knows whether any are left
    * over.
    */
   let kept: Candidate[] = []
   const rankIn = (pile: Pile): number => {
-    const [all, seen] = pile(kept[readsMax]?.rank[0] ?? 0, after?.[0] ?? Number.POSITIVE_INFINITY)
-    const older = all.filter(({ rank }) => after === undefined || newestFirst(rank, after) > 0)
+    const [all, seen] = pile(kept[readsMax]?.rank[0] ?? sinceMs, newestMs)
+    const older = all
+      .filter(({ rank: [failedMs = 0] }) => isInPeriod(search, failedMs))
+      .filter(({ rank }) => after === undefined || newestFirst(rank, after) > 0)
     if (older.length === 0) return seen
     kept = kept.concat(older).sort((one, other) => newestFirst(one.rank, other.rank))
     kept.splice(readsMax + 1)
@@ -154,7 +168,7 @@ function* readLetters(
       // An offset is out of range if retention has deleted the record meanwhile, which is not an error.
       if (outcome.error.code !== 'QUORATE_OFFSET_OUT_OF_RANGE') throw outcome.error
     } else if (test?.(outcome.value) !== false) {
-      letters.push({ rank, letter: listed(outcome.value) })
+      letters.push({ rank, letter: listed(outcome.value, search) })
       bytes += jsonBytes(letters.at(-1))
     }
     const reads = index + 1
@@ -167,11 +181,12 @@ function* readLetters(
   return { letters }
 }
 
-function listed(read: ReadLetter): ListedDeadLetter {
+function listed(read: ReadLetter, { isBrief }: Search): ListedDeadLetter {
   const { group, topic, partition, record, failedTimestampMs, attempts, error, copyOffset } = read
   const { offset, timestampMs } = record
   const origin = { id: messageIdOf(read), group, topic, partition, offset, timestampMs }
   const letter = { ...origin, failedTimestampMs, attempts, error }
+  if (isBrief) return { ...letter, error: error.split('\n', 1)[0] ?? '', headers: {} }
   const isSmall = record.headers.length <= shownHeadersMax && sizeBytes(record) <= recordBytesMax
   if (isSmall) return { ...letter, ...deadLetterContent(record) }
   return {
@@ -273,18 +288,34 @@ function* handleDeadLetters(
   context: Context,
   request: ApiRequest<'dlq-list'>,
 ): ReplyTask<'dlq-list'> {
-  const { topic, ...filter } = { limit: 100, ...request.body }
+  const { topic, countErrors, limit = countErrors ? readsMax : 100, ...filter } = request.body
   const after = pageStart(request.body, rankLength)
   const group = request.group
   const all = yield* findGroup(context, request)
   const groups = topic === undefined ? all : [atTopic(context, request, all, topic)]
-  const search = { ...filter, after, groupIds: groups.map(({ record }) => record.id) }
+  const groupIds = groups.map(({ record }) => record.id)
+  const isBrief = context.cluster.level.has(searchLevel) ? countErrors : undefined
+  const search = { ...filter, limit, after, groupIds, isBrief }
   const { answers, failures } = yield* callAll(context, cursorSearchMethod, search)
   checkCovered(context, request, groups, answers, failures)
   const given = answers.flatMap((answer) => answer.given ?? [])
-  if (given.length === 0) return pageOf(answers, filter.limit)
-  const moved = yield* callIndexLeader(context, indexSearchMethod, { ...search, group, given })
-  return pageOf([...answers, unwrap(moved)], filter.limit)
+  const found: Found[] = [...answers]
+  if (given.length > 0)
+    found.push(
+      unwrap(yield* callIndexLeader(context, indexSearchMethod, { ...search, group, given })),
+    )
+  const page = pageOf(found, limit)
+  return countErrors ? countedByError(page) : page
+}
+
+function countedByError(page: DeadLettersReply): DeadLettersReply {
+  const byPattern = groupBy(page.deadLetters, ({ error }) => errorPattern(error))
+  const errors = [...byPattern].map(([errorLine, same]) => ({
+    errorLine,
+    count: same.length,
+    failedTimestampMs: required(same[0], 'no group is empty').failedTimestampMs,
+  }))
+  return { ...page, deadLetters: [], errors }
 }
 
 function pageOf(answers: readonly Found[], limit: number): DeadLettersReply {

@@ -29,7 +29,14 @@ import {
   givenSchema,
   indexRequestFields,
 } from './at-index.ts'
-import { checkCovered, contentTest, type Filter, filterFields, originTest } from './filter.ts'
+import {
+  checkCovered,
+  contentTest,
+  type Filter,
+  filterFields,
+  isInPeriod,
+  originTest,
+} from './filter.ts'
 
 type Context = Needs<
   | 'guard'
@@ -103,6 +110,7 @@ function* step(context: Context, sweep: Sweep): Task<Swept> {
   const isMeant = originTest(context, sweep)
   const meant = all
     .filter(({ isDecodable }) => isDecodable || sweep.kind === 'discard')
+    .filter(({ failedMs }) => isInPeriod(sweep, failedMs))
     .filter((each) => isMeant(each.groupId, each.originPartition, each.originOffset))
   const { chosen, unread = rest } = yield* byContent(index, sweep, meant)
   const count = sweep.dryRun
