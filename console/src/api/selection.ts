@@ -80,10 +80,12 @@ export async function countSelection(
   return { count, run }
 }
 
+export type DeadLetterSelection = Omit<Arguments<'replayDeadLetters'>, 'topic' | 'after' | 'dryRun'>
+
 /** Counts the selected dead letters. The reply to the first page fixes the end of the selection. */
 export async function countDeadLetters(
   route: 'replayDeadLetters' | 'dropDeadLetters',
-  filter: Pick<Arguments<'replayDeadLetters'>, 'group' | 'ids' | 'errorLine'>,
+  filter: DeadLetterSelection,
   signal: AbortSignal,
 ): Promise<Counted> {
   const { next: start } = await call(route, { ...filter, dryRun: true }, signal)

@@ -42,6 +42,11 @@ export function formatDuration(ms: number): string {
   return `${formatNumber(unit === 'ms' ? amount : rounded)} ${unit === 'm' ? 'min' : unit}`
 }
 
+/** Returns a time in the reader's zone, in the form of an `<input type="datetime-local">`. */
+export function localTime(ms: number): string {
+  return (new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toJSON() ?? '').slice(0, 19)
+}
+
 /** Turns a message of the API, which begins in lower case and has no full stop, into a sentence. */
 export function sentence(text: string): string {
   // A first word with digits or punctuation is a name, whose case must not change.

@@ -2,6 +2,7 @@
 // cluster and run in order. Each checks its effect through the client library, not only on the page.
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { topic } from '@quorate/client'
 import type { Browser, Locator, Page } from 'playwright-core'
@@ -9,6 +10,12 @@ import { waitUntil } from 'quorate/laboratory'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { launchBrowser, untilLoaded } from '../../../src/console/browser.ts'
 import { DevCluster } from '../../../src/console/dev-cluster.ts'
+import {
+  failInvoices,
+  invoiceCount,
+  invoices,
+  storeDocuments,
+} from '../../../src/console/haystacks.ts'
 import { orderCounts, orderOf, orders, Shop, views } from '../../../src/console/shop.ts'
 import { drainGroup, numbered, writeTopic } from '../../support/kafka/kcat.ts'
 import { needs } from '../../support/needs.ts'
@@ -43,6 +50,7 @@ const button = (name: string, within: Locator | Page = page) =>
 const link = (name: string) => page.locator('main').getByRole('link', { name, exact: true })
 const dialog = () => page.getByRole('dialog')
 const rows = (table: string) => page.getByRole('table', { name: table }).locator('tbody tr')
+const errorGroups = () => page.getByRole('list', { name: 'Errors' }).getByRole('listitem')
 const stat = (label: string) =>
   page.locator('.stat', { has: page.getByText(label, { exact: true }) }).locator('.stat-value')
 const shows = (text: string | RegExp, within: Locator | Page = page) =>
@@ -312,26 +320,29 @@ describe('the console', needs('chromium'), () => {
     await open('#/dead-letters')
     await link('shipping').click()
     await shows('3 dead letters, with 2 distinct errors')
-    const failing = page.locator('.card', { hasText: 'no such country: Atlantis' })
-    await button('Inspect', failing).first().click()
+    const failing = errorGroups().filter({ hasText: 'no such country: Atlantis' })
+    await button('Inspect', rows('Dead letters').filter({ hasText: 'Atlantis' }))
+      .first()
+      .click()
     await shows('shop.ts', dialog())
+    await shows(`Attempt 3 by ${hostname()}:${process.pid}`, dialog())
     await shows('"Atlantis"', dialog())
     await button('Replay', dialog()).click()
     await shows('This will replay 1 dead letter.')
     await page.keyboard.press('Escape')
-    // A cluster below feature level 7 refuses `errorLine`, so the button selects the ids on its card.
+    // A cluster below feature level 7 refuses `errorLine`, so the button selects the ids that are loaded.
     await page.route('**/dead-letters/replay', (route) =>
       'errorLine' in route.request().postDataJSON()
         ? route.fulfill({ status: 501, json: { error: { code: 'QUORATE_UNSUPPORTED' } } })
         : route.continue(),
     )
-    await button('Replay all with this error', failing).click()
+    await button('Replay', failing).click()
     await shows(/dlq replay shipping --id \S+ --id \S+$/, dialog())
     await shows('This will replay 2 dead letters.')
     await page.keyboard.press('Escape')
     await page.unroute('**/dead-letters/replay')
     shop.isShippingFixed = true
-    await button('Replay all with this error', failing).click()
+    await button('Replay', failing).click()
     await shows('This will replay 2 dead letters.')
     expect(await confirm('Replay')).toContain("--error-line 'Error: no such country: Atlantis'")
     await until('both are handled', () =>
@@ -369,6 +380,7 @@ describe('the console', needs('chromium'), () => {
     await shows('RangeError: the page /broken has no category')
     await open('#/')
     const finding = page.getByRole('listitem').filter({ hasText: 'poison-message' })
+    await shows('A message keeps failing', finding)
     await button('Park the records', finding).click()
     await shows('This will park 1 record.')
     await confirm('Park the records')
@@ -549,6 +561,79 @@ describe('the console', needs('chromium'), () => {
     },
   )
 
+  test('a user finds one dead letter among 10,000 by its key, and drops only that one', async () => {
+    await failInvoices(shop.client)
+    await open('#/groups/charging/dead-letters')
+    await shows('10,000 dead letters, with 4 distinct errors')
+    expect(await errorGroups().locator('b').allInnerTexts()).toEqual(['8,897', '1,000', '100', '3'])
+    await page.getByLabel('Key').fill('invoice-17')
+    await button('Search').click()
+    await shows('1 dead letter, with 1 distinct error')
+    await shows('{"invoice":17}', rows('Dead letters'))
+    expect(await rows('Dead letters').count()).toBe(1)
+    await button('Drop all matching').click()
+    await shows('This will drop 1 dead letter.')
+    expect(await confirm('Drop')).toBe('quorate dlq rm charging --key invoice-17')
+    await shows('No dead letter matches')
+  })
+
+  test('a user filters dead letters by time and error, and replays exactly one group of errors', async () => {
+    await open('#/groups/charging/dead-letters?untilMs=1000')
+    await shows('No dead letter matches')
+    await page.getByLabel('Failed before').fill('')
+    await page.getByLabel('Failed since').fill('2020-01-01T00:00')
+    await page.getByLabel('Error contains').fill('declined')
+    await button('Search').click()
+    await shows('1,100 dead letters, with 2 distinct errors')
+    await button('Replay', errorGroups().last()).click()
+    await shows('This will replay 100 dead letters.')
+    expect(await confirm('Replay')).toContain(
+      "--error-line 'TerminalError: card * was declined' --since 20",
+    )
+    await shows('1,000 dead letters, with 1 distinct error')
+    const handled = new Set<number>()
+    const consumer = await shop.client.consume(
+      invoices,
+      { group: 'charging' },
+      ({ value }) => void handled.add(value.invoice),
+    )
+    await until('the replayed invoices are handled', () => handled.size >= 100)
+    await consumer.close()
+    expect(handled).toEqual(new Set(Array.from({ length: 100 }, (_, at) => 100 * at + 50)))
+    const left = await shop.client.admin.deleteDeadLetters('charging', { dryRun: true })
+    expect(left.count).toBe(invoiceCount - 101)
+  })
+
+  test('a user searches records for a text, stops the search and continues it', async () => {
+    await storeDocuments(shop.client)
+    // Requests for later pages get no answer, so the search cannot end before the click.
+    const later = /documents\/records\?.*contains=.*after=/
+    let unanswered = 0
+    await page.route(later, () => {
+      unanswered += 1
+    })
+    await open('#/topics/documents/records')
+    await page.getByLabel('Text').fill('needle')
+    await button('Search').click()
+    await shows(/^Searching… Examined \d+ of 82 records/)
+    await until('the second page is requested', () => unanswered > 0)
+    await Promise.all([
+      page.waitForEvent('requestfailed', (request) => later.test(request.url())),
+      button('Stop').click(),
+    ])
+    await shows('The search has stopped.')
+    await expectAccessible('a stopped search')
+    expect([unanswered, await rows('Records').count()]).toEqual([1, 1])
+    await page.unroute(later)
+    await button('Continue').click()
+    await shows('2 records among 82 records examined')
+    await shows('the oldest', rows('Records').last())
+    await shows('quorate consume documents --contains needle')
+    expect(await dev.run(['consume', 'documents', '--contains', 'needle'])).toBe(
+      'the oldest\nthe newest needle\n',
+    )
+  })
+
   test('the console of a node has no playground, shows a lost connection, and recovers by itself', async () => {
     const act = (action: string) =>
       fetch(`${dev.file.console}/api/playground/nodes/n3/${action}`, {
@@ -601,11 +686,20 @@ describe('the console', needs('chromium'), () => {
     for (const name of ['Send a record', 'Change', 'Delete'])
       expect(await button(name).isDisabled(), name).toBe(true)
     const origin = dev.file.nodes[2]!.http
-    for (const address of ['records', 'records?start=live', 'records/0/0', 'delayed']) {
+    for (const address of [
+      'records',
+      'records?contains=order',
+      'records?start=live',
+      'records/0/0',
+      'delayed',
+    ]) {
       await open(`#/topics/${orders.name}/${address}`, origin)
       await shows('You do not have permission to see this')
       expect(await page.locator('main').innerText()).not.toContain('totalCents')
     }
+    // Errors may quote a record, so counting them needs the same right as reading it.
+    const counting = `fetch('api/v1/groups/shipping/dead-letters?countErrors=true')`
+    expect(await page.evaluate(`${counting}.then(({ status }) => status)`)).toBe(403)
     // The node refuses too, so the disabled buttons are not the only protection.
     const status = await page.evaluate(
       `fetch('api/v1/groups/billing/pause', { method: 'POST', headers: { 'content-type': 'application/json' } }).then(({ status }) => status)`,

@@ -1,286 +1,229 @@
-// Lists a group's dead letters by error, and its parked records. The user can replay or drop a selection of either.
-import type { GroupDescription, ListedDeadLetter, ParkedRecord } from '@quorate/protocol'
+// Shows a group's dead letters, and how many have each error. The user can replay or drop those with one error, those
+// that match a filter, or single ones.
+import type { ListedDeadLetter } from '@quorate/protocol'
+import { hasErrorLine } from '@quorate/protocol/browser'
 import type { VNode } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { call } from '../../api/client.ts'
-import { type ListPage, usePagedLoad } from '../../api/paged.ts'
-import { newCallId } from '../../api/selection.ts'
-import { counted } from '../../text/format.ts'
+import { useState } from 'preact/hooks'
+import { isRefusal } from '../../api/load.ts'
+import type { Scan } from '../../api/scan.ts'
+import type { DeadLetterSelection } from '../../api/selection.ts'
+import { useStore } from '../../store.ts'
+import { counted, formatCount } from '../../text/format.ts'
 import { headline } from '../../text/user-text.ts'
-import { ActionButton, completedActions } from '../../ui/action.tsx'
-import { Preformatted } from '../../ui/code.tsx'
-import { Bytes, Time, UserText } from '../../ui/figures.tsx'
+import { ActionButton } from '../../ui/action.tsx'
+import { Time, UserText } from '../../ui/figures.tsx'
 import { Card } from '../../ui/layout.tsx'
-import { RecordLink } from '../../ui/links.tsx'
-import { Await, Empty } from '../../ui/states.tsx'
-import { type Column, More, Table, valueColumn } from '../../ui/table.tsx'
+import { address } from '../../ui/location.ts'
+import { Progress } from '../../ui/progress.tsx'
+import { Empty, errorText, Failure, Notice, Skeleton } from '../../ui/states.tsx'
+import { type Column, More, Table } from '../../ui/table.tsx'
+import { FilterForm, hasFilter, linkTo, selectionOf } from './dead-letter-filter.tsx'
+import {
+  type ErrorCount,
+  errorsMax,
+  type FoundDeadLetters,
+  pageSize,
+  useDeadLetters,
+} from './dead-letter-search.ts'
 import { InspectDeadLetter } from './inspect.tsx'
-import { SelectionAction, TakeDeadLetters } from './set-aside.tsx'
+import { contentColumns, idColumn, idsMax, Toolbar, useCheckboxes } from './selectable.tsx'
+import { TakeDeadLetters } from './set-aside.tsx'
 
-/** The API takes at most this many ids in one request. */
-const idsMax = 1000
-const errorsShown = 20
+const errorsAtOnce = 8
 
-interface Checkboxes {
-  /** The ids of the checked records. They stay checked when newer records push them off the list. */
-  readonly ids: readonly string[]
-  readonly column: Column<ParkedRecord>
-}
-
-function useCheckboxes(group: string): Checkboxes {
-  const [ids, setChecked] = useState<readonly string[]>([])
-  useEffect(() => completedActions.subscribe(() => setChecked([])), [])
-  // Another group may have set the same messages aside, and they must not be selected there unseen.
-  useEffect(() => setChecked([]), [group])
-  const toggle = (id: string): void =>
-    setChecked(ids.includes(id) ? ids.filter((each) => each !== id) : [...ids, id].slice(0, idsMax))
-  const cell = ({ id }: ParkedRecord): VNode => (
-    <input
-      type="checkbox"
-      aria-label={`Select ${id}`}
-      checked={ids.includes(id)}
-      onInput={() => toggle(id)}
-    />
-  )
-  return { ids, column: { title: 'Selected', kind: 'controls', cell } }
-}
-
-const contentColumns: readonly Column<ParkedRecord>[] = [
-  {
-    title: 'Key',
-    cell: ({ key, keyBase64 }) => <Bytes text={key} base64={keyBase64} length={32} />,
-  },
-  valueColumn,
-]
-const idColumn: Column<ParkedRecord> = {
-  title: 'Message',
-  cell: ({ id }) => <RecordLink id={id} />,
-}
-
-function Toolbar({
-  note,
-  ids,
-  replay,
-  drop,
-}: {
-  note: string
-  ids: readonly string[]
-  replay: VNode
-  drop: VNode
-}): VNode {
-  const what = ids.length > 0 ? `${ids.length} selected` : 'all'
-  return (
-    <div class="section-head">
-      <h2>{note}</h2>
-      <div class="row">
-        <ActionButton class="primary" opens={replay}>
-          Replay {what}
-        </ActionButton>
-        <ActionButton opens={drop}>Drop {what}</ActionButton>
-      </div>
-    </div>
-  )
+interface ResultProps {
+  readonly selection: DeadLetterSelection
+  readonly scan: Scan<FoundDeadLetters>
 }
 
 export function DeadLetters({ group }: { group: string }): VNode {
-  const { loaded, more } = usePagedLoad(group, 100, async (after, limit, signal) => {
-    const { deadLetters, next } = await call('listDeadLetters', { group, after, limit }, signal)
-    return { items: deadLetters, next }
-  })
-  const { ids, column } = useCheckboxes(group)
-  const [shown, setShown] = useState(errorsShown)
-  const letters = loaded.data ?? []
-  if (letters.length === 0) {
+  const selection = selectionOf(group, useStore(address).query)
+  return <Search key={linkTo(selection)} selection={selection} />
+}
+
+function Search({ selection }: { selection: DeadLetterSelection }): VNode {
+  const scan = useDeadLetters(selection)
+  return (
+    <>
+      <FilterForm selection={selection} onRepeat={() => scan.resume({ steps: 0 })} />
+      <Results selection={selection} scan={scan} />
+    </>
+  )
+}
+
+function Results({ selection, scan }: ResultProps): VNode {
+  const { group } = selection
+  const { error, found } = scan
+  const { counts, listing } = found
+  const { ids, column } = useCheckboxes(String(group))
+  if (found.startedMs === undefined || (error && isRefusal(error)))
+    return <Card>{error ? <Failure error={error} /> : <Skeleton />}</Card>
+  if (counts.ended && counts.total === 0)
     return (
-      <Card>
-        <Await loaded={loaded}>
-          {() => (
-            <Empty icon="good" title="The group has no dead letters">
-              <p>A message becomes a dead letter when its last attempt fails.</p>
-            </Empty>
-          )}
-        </Await>
-      </Card>
+      <Card>{error ? <Failure error={error} /> : <NoDeadLetters selection={selection} />}</Card>
     )
-  }
-  const errors = [...Map.groupBy(letters, ({ error }) => headline(error))].sort(
-    ([, a], [, b]) => b.length - a.length,
-  )
-  const selection = ids.length > 0 ? { group, ids } : { group }
-  const note = `${more ? 'The newest ' : ''}${counted(letters.length, 'dead letter')}, with ${counted(errors.length, 'distinct error')}`
+  const chosen = ids.length > 0 ? { group, ids } : selection
+  const more = (): void => scan.resume({ wanted: listing.letters.length + pageSize })
   return (
-    <Await loaded={loaded}>
-      {() => (
-        <>
-          <Toolbar
-            note={note}
-            ids={ids}
-            replay={<TakeDeadLetters route="replayDeadLetters" {...selection} />}
-            drop={<TakeDeadLetters route="dropDeadLetters" {...selection} />}
+    <>
+      {error && <Notice tone="warning">This may be out of date. {errorText(error)}</Notice>}
+      <Toolbar
+        note={summaryOf(found)}
+        ids={ids}
+        isFiltered={hasFilter(selection)}
+        replay={<TakeDeadLetters route="replayDeadLetters" selection={chosen} />}
+        drop={<TakeDeadLetters route="dropDeadLetters" selection={chosen} />}
+      />
+      <Errors selection={selection} scan={scan} />
+      {listing.letters.length > 0 && (
+        <Card title="Newest first">
+          <Table
+            label="Dead letters"
+            rows={listing.letters}
+            keyOf={({ id, failedTimestampMs }) => `${id} ${failedTimestampMs}`}
+            rowsAtOnce={Number.POSITIVE_INFINITY}
+            columns={[column, ...columns]}
           />
-          {errors.slice(0, shown).map(([error, rows]) => (
-            <SameError key={error} group={group} error={error} rows={rows} column={column} />
-          ))}
-          {(more || errors.length > shown) && (
-            <Card>
-              <More
-                note="There are more dead letters."
-                onClick={errors.length > shown ? () => setShown(shown + errorsShown) : more}
-              />
-            </Card>
-          )}
-        </>
+          <More
+            note={`Showing ${counted(listing.letters.length, 'dead letter')}`}
+            onClick={listing.ended ? undefined : more}
+          />
+        </Card>
       )}
-    </Await>
+    </>
   )
 }
 
-interface SameErrorProps {
-  readonly group: string
-  readonly error: string
-  readonly rows: readonly ListedDeadLetter[]
-  readonly column: Column<ParkedRecord>
+function summaryOf({ counts: { total, errors, ended } }: FoundDeadLetters): string {
+  if (!ended) return `${counted(total, 'dead letter')} so far`
+  const bound = errors.size >= errorsMax ? 'at least ' : ''
+  return `${counted(total, 'dead letter')}, with ${bound}${counted(errors.size, 'distinct error')}`
 }
 
-/** Lists the dead letters whose errors begin with the same line. */
-function SameError({ group, error, rows, column }: SameErrorProps): VNode {
-  return (
-    <Card
-      title={
-        <>
-          <span class="tag">{rows.length}</span>{' '}
-          <span class="mono">
-            <UserText text={error || 'No error text'} length={512} />
-          </span>
-        </>
-      }
-      actions={
-        error !== '' && (
-          <ActionButton
-            class="small"
-            opens={
-              <TakeDeadLetters
-                route="replayDeadLetters"
-                group={group}
-                errorLine={error}
-                shownIds={rows.slice(0, idsMax).map(({ id }) => id)}
-              />
-            }
-          >
-            Replay all with this error
-          </ActionButton>
-        )
-      }
-    >
-      {rows[0]!.error !== error && (
-        <details class="pad">
-          <summary>Stack trace of the latest</summary>
-          <Preformatted text={rows[0]!.error} />
-        </details>
+function NoDeadLetters({ selection }: { selection: DeadLetterSelection }): VNode {
+  return hasFilter(selection) ? (
+    <Empty icon="search" title="No dead letter matches">
+      {selection.errorLine !== undefined && (
+        <p>
+          The search is limited to the error{' '}
+          <code>
+            <UserText text={selection.errorLine} length={512} />
+          </code>
+          .
+        </p>
       )}
-      <Table
-        label={`Dead letters like ${rows[0]!.id}`}
-        rows={rows}
-        keyOf={({ id, failedTimestampMs }) => `${id} ${failedTimestampMs}`}
-        rowsAtOnce={10}
-        columns={[
-          column,
-          idColumn,
-          {
-            title: 'Failed',
-            cell: ({ failedTimestampMs }) => <Time ms={failedTimestampMs} isRelative />,
-          },
-          { title: 'Attempts', kind: 'number', cell: ({ attempts }) => attempts },
-          ...contentColumns,
-          {
-            title: 'Actions',
-            kind: 'controls',
-            cell: (letter) => (
-              <ActionButton class="small" onlyReads opens={<InspectDeadLetter letter={letter} />}>
-                Inspect
-              </ActionButton>
-            ),
-          },
-        ]}
+      <p>A key must be given in full, and the search is case-sensitive.</p>
+    </Empty>
+  ) : (
+    <Empty icon="good" title="The group has no dead letters">
+      <p>A message becomes a dead letter when its last attempt fails.</p>
+    </Empty>
+  )
+}
+
+const columns: readonly Column<ListedDeadLetter>[] = [
+  idColumn,
+  { title: 'Failed', cell: ({ failedTimestampMs }) => <Time ms={failedTimestampMs} isRelative /> },
+  { title: 'Attempts', kind: 'number', cell: ({ attempts }) => attempts },
+  {
+    title: 'Error',
+    kind: 'wide',
+    cell: ({ error }) => <UserText text={headline(error)} length={160} />,
+  },
+  ...contentColumns,
+  {
+    title: 'Actions',
+    kind: 'controls',
+    cell: (letter) => (
+      <ActionButton class="small" onlyReads opens={<InspectDeadLetter letter={letter} />}>
+        Inspect
+      </ActionButton>
+    ),
+  },
+]
+
+/** Lists the groups of errors, the largest first. */
+function Errors({ selection, scan }: ResultProps): VNode {
+  const [shown, setShown] = useState(errorsAtOnce)
+  const { counts, startedMs } = scan.found
+  const errors = [...counts.errors.values()].sort((a, b) => b.count - a.count)
+  const actions = (
+    <>
+      {startedMs !== undefined && (
+        <small class="muted">
+          Counted at <Time ms={startedMs} />
+        </small>
+      )}
+      {selection.errorLine !== undefined && (
+        <a class="button small" href={linkTo({ ...selection, errorLine: undefined })}>
+          Show all errors
+        </a>
+      )}
+      <button type="button" class="button small" onClick={() => scan.resume({ steps: 0 })}>
+        Refresh
+      </button>
+    </>
+  )
+  return (
+    <Card title="Errors" actions={actions}>
+      {!counts.ended && (
+        <Progress
+          note={
+            scan.isRunning
+              ? 'Counting older dead letters…'
+              : 'The search has stopped, so the counts are incomplete.'
+          }
+          share={undefined}
+          isRunning={scan.isRunning}
+          onStop={scan.stop}
+          onContinue={() => scan.resume()}
+        />
+      )}
+      <ul class="items" aria-label="Errors">
+        {errors.slice(0, shown).map((each) => (
+          <ErrorGroup key={each.errorLine} selection={selection} scan={scan} errors={each} />
+        ))}
+      </ul>
+      <More
+        note="In an error, * stands for an id or a number."
+        onClick={errors.length > shown ? () => setShown(shown + 50) : undefined}
       />
     </Card>
   )
 }
 
-/** Lists the parked records of one partition. The position `after` is that partition's index and an offset. */
-async function parkedPage(
-  group: string,
-  partitions: readonly { readonly topic: string; readonly partition: number }[],
-  after: string | undefined,
-  limit: number,
-  signal: AbortSignal,
-): Promise<ListPage<ParkedRecord>> {
-  const [index = 0, firstOffset] = after?.split(' ').map(Number) ?? []
-  const place = partitions[index]
-  if (place === undefined) return { items: [], next: undefined }
-  const {
-    records = [],
-    ended,
-    offset,
-  } = await call('listParked', { group, ...place, firstOffset, limit, call: newCallId() }, signal)
-  const following = index + 1 < partitions.length ? `${index + 1}` : undefined
-  return { items: records, next: ended ? following : `${index} ${offset}` }
-}
-
-export function ParkedRecords({
-  group,
-  topics,
-}: {
-  group: string
-  topics: readonly GroupDescription[]
-}): VNode {
-  const partitions = topics.flatMap(({ topic, partitions: all }) =>
-    all.filter(({ parked }) => parked !== 0).map(({ partition }) => ({ topic, partition })),
-  )
-  const { loaded, more } = usePagedLoad(
-    `${group} ${partitions.length === 0}`,
-    50,
-    (after, limit, signal) => parkedPage(group, partitions, after, limit, signal),
-  )
-  const { ids, column } = useCheckboxes(group)
-  const selection = ids.length > 0 ? { group, ids } : { group }
+function ErrorGroup({ selection, scan, errors }: ResultProps & { errors: ErrorCount }): VNode {
+  const { errorLine, count, failedTimestampMs } = errors
+  // The address may name one exact line, and the buttons must not widen that to its group.
+  const narrowed = { ...selection, errorLine: selection.errorLine ?? errorLine }
+  const Take = ({ route }: { route: 'replayDeadLetters' | 'dropDeadLetters' }): VNode => {
+    const loaded = scan.found.listing.letters.filter(({ error }) => hasErrorLine(error, errorLine))
+    const shownIds = loaded.slice(0, idsMax).map(({ id }) => id)
+    return <TakeDeadLetters route={route} selection={narrowed} shownIds={shownIds} />
+  }
   return (
-    <>
-      {!!loaded.data?.length && (
-        <Toolbar
-          note="Parked records"
-          ids={ids}
-          replay={<SelectionAction route="replayParked" selection={selection} />}
-          drop={<SelectionAction route="dropParked" selection={selection} />}
-        />
-      )}
-      <Card>
-        <Await loaded={loaded}>
-          {(records) =>
-            records.length === 0 ? (
-              <Empty icon="good" title="The group has no parked records">
-                <p>Parking sets records aside, so that the rest of a backlog can be handled.</p>
-              </Empty>
-            ) : (
-              <>
-                <Table
-                  label="Parked records"
-                  rows={records}
-                  keyOf={({ id }) => id}
-                  rowsAtOnce={Number.POSITIVE_INFINITY}
-                  columns={[
-                    column,
-                    idColumn,
-                    { title: 'Time', cell: ({ timestampMs }) => <Time ms={timestampMs} /> },
-                    ...contentColumns,
-                  ]}
-                />
-                <More note={`Showing ${counted(records.length, 'record')}`} onClick={more} />
-              </>
-            )
-          }
-        </Await>
-      </Card>
-    </>
+    <li>
+      <div class="item-head">
+        <b class="error-count">{formatCount(count)}</b>
+        <span class="error-line">
+          {errorLine === '' ? (
+            'No error text'
+          ) : (
+            <a class="mono" href={linkTo(narrowed)}>
+              <UserText text={errorLine} length={512} />
+            </a>
+          )}
+        </span>
+        <small class="muted">
+          Latest <Time ms={failedTimestampMs} isRelative />
+        </small>
+        <ActionButton class="small" opens={<Take route="replayDeadLetters" />}>
+          Replay
+        </ActionButton>
+        <ActionButton class="small" opens={<Take route="dropDeadLetters" />}>
+          Drop
+        </ActionButton>
+      </div>
+    </li>
   )
 }

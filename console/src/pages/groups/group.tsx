@@ -12,11 +12,12 @@ import { TopicLink } from '../../ui/links.tsx'
 import { href } from '../../ui/location.ts'
 import { Await } from '../../ui/states.tsx'
 import { type Column, figureColumn, Table } from '../../ui/table.tsx'
-import { DeadLetters, ParkedRecords } from './dead-letters.tsx'
+import { DeadLetters } from './dead-letters.tsx'
 import { DeleteGroup, PauseGroup, ResetGroup, SelectRecords } from './dialogs.tsx'
 import { Findings } from './findings.tsx'
 import { Age, GroupState, isKafkaGroup, knownMembers } from './list.tsx'
 import { InFlight, Members } from './members.tsx'
+import { ParkedRecords } from './parked.tsx'
 
 export function GroupPage({ group, tab }: { group: string; tab: string }): VNode {
   const loaded = useLoad(group, (signal) => describeGroup(group, signal))

@@ -1,11 +1,15 @@
 // Shows a dead letter's own copy of its record, which remains after retention has deleted the original.
 import type { ListedDeadLetter } from '@quorate/protocol'
 import type { VNode } from 'preact'
+import { call } from '../../api/client.ts'
+import { useLoad } from '../../api/load.ts'
+import { placeOf } from '../../api/selection.ts'
 import { command } from '../../text/shell.ts'
 import { ActionButton, Dialog } from '../../ui/action.tsx'
+import { Attempts } from '../../ui/attempts.tsx'
 import { HeadersView, Preformatted, ValueView } from '../../ui/code.tsx'
 import { RecordLink } from '../../ui/links.tsx'
-import { Notice } from '../../ui/states.tsx'
+import { errorText, Notice } from '../../ui/states.tsx'
 import { TakeDeadLetters } from './set-aside.tsx'
 
 export function InspectDeadLetter({ letter }: { letter: ListedDeadLetter }): VNode {
@@ -13,7 +17,7 @@ export function InspectDeadLetter({ letter }: { letter: ListedDeadLetter }): VNo
   const replay = (
     <ActionButton
       class="primary"
-      opens={<TakeDeadLetters route="replayDeadLetters" group={group} ids={[id]} />}
+      opens={<TakeDeadLetters route="replayDeadLetters" selection={{ group, ids: [id] }} />}
     >
       Replay
     </ActionButton>
@@ -21,6 +25,7 @@ export function InspectDeadLetter({ letter }: { letter: ListedDeadLetter }): VNo
   return (
     <Dialog title={`Dead letter ${id}`} command={command('dlq show', [group, id])} submit={replay}>
       <Preformatted text={error} />
+      <AttemptsOf letter={letter} />
       {large ? (
         <Notice tone="neutral">
           The record is too large to list. Open <RecordLink id={id} /> to see it.
@@ -37,4 +42,14 @@ export function InspectDeadLetter({ letter }: { letter: ListedDeadLetter }): VNo
       )}
     </Dialog>
   )
+}
+
+function AttemptsOf({ letter: { id, group } }: { letter: ListedDeadLetter }): VNode {
+  const { data, error } = useLoad(id, (signal) => call('traceRecord', placeOf(id), signal), 'once')
+  if (error !== undefined)
+    return <p class="muted">The attempts cannot be shown. {errorText(error)}</p>
+  const failures = data?.groups.find((each) => each.group === group)?.failures
+  if (failures?.length === 0)
+    return <p class="muted">The nodes no longer remember who made the attempts.</p>
+  return <Attempts failures={failures ?? []} />
 }

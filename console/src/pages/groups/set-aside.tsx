@@ -6,12 +6,15 @@ import {
   type Counted,
   countDeadLetters,
   countSelection,
+  type DeadLetterSelection,
   type Selection,
   type SelectionRoute,
 } from '../../api/selection.ts'
 import { command } from '../../text/shell.ts'
 import { ActionDialog } from '../../ui/action.tsx'
-import { UserText } from '../../ui/figures.tsx'
+import { Time, UserText } from '../../ui/figures.tsx'
+import { Properties } from '../../ui/layout.tsx'
+import { Notice } from '../../ui/states.tsx'
 import { countedAction, wordings } from './counted-action.ts'
 
 interface SelectionActionProps {
@@ -59,29 +62,26 @@ export function SelectionAction({
 
 interface TakeDeadLettersProps {
   readonly route: 'replayDeadLetters' | 'dropDeadLetters'
-  readonly group: string
-  /** Selects these dead letters. Without `ids` and `errorLine`, all are selected. */
-  readonly ids?: readonly string[]
-  /** Selects the dead letters whose error has exactly this first line. */
-  readonly errorLine?: string | undefined
+  /** It is one object, because JSX would take a spread `key` for itself, and so select too much. */
+  readonly selection: DeadLetterSelection
   /** These dead letters are selected instead if the cluster's feature level is too low for `errorLine`. */
   readonly shownIds?: readonly string[]
 }
 
 export function TakeDeadLetters({
   route,
-  group,
+  selection: { group, ...wanted },
   shownIds,
-  ...wanted
 }: TakeDeadLettersProps): VNode {
   const [usesShownIds, setUsesShownIds] = useState(false)
-  const { ids, errorLine } = usesShownIds ? { ids: shownIds, errorLine: undefined } : wanted
+  const filter: typeof wanted = usesShownIds ? { ids: shownIds } : wanted
+  const { ids, key, error, errorLine, sinceMs, untilMs } = filter
   const count = async (signal: AbortSignal): Promise<Counted> => {
     try {
-      return await countDeadLetters(route, { group, ids, errorLine }, signal)
-    } catch (error) {
-      const isUnsupported = error instanceof ApiError && error.code === 'QUORATE_UNSUPPORTED'
-      if (!isUnsupported || shownIds === undefined) throw error
+      return await countDeadLetters(route, { group, ...filter }, signal)
+    } catch (failure) {
+      const isUnsupported = failure instanceof ApiError && failure.code === 'QUORATE_UNSUPPORTED'
+      if (!isUnsupported || !shownIds?.length) throw failure
       setUsesShownIds(true)
       return countDeadLetters(route, { group, ids: shownIds }, signal)
     }
@@ -93,15 +93,19 @@ export function TakeDeadLetters({
     count,
     useRef<Counted | undefined>(undefined),
   )
-  const isAll = !isReplay && ids === undefined && errorLine === undefined
+  const isAll = Object.values(filter).every((value) => value === undefined)
   return (
     <ActionDialog
-      title={`${confirm} ${ids === undefined && errorLine === undefined ? 'all ' : ''}dead letters of ${group}`}
+      title={`${confirm} ${isAll ? 'all ' : ''}dead letters of ${group}`}
       confirm={confirm}
       command={command(isReplay ? 'dlq replay' : 'dlq rm', [group], {
         '--id': ids,
+        '--key': key,
+        '--error': error,
         '--error-line': errorLine,
-        '--all': isAll,
+        '--since': sinceMs === undefined ? undefined : new Date(sinceMs).toJSON(),
+        '--until': untilMs === undefined ? undefined : new Date(untilMs).toJSON(),
+        '--all': isAll && !isReplay,
       })}
       isFinal={!isReplay}
       {...action}
@@ -111,15 +115,35 @@ export function TakeDeadLetters({
           ? 'The group receives the messages again, with a fresh count of attempts. Other groups are not affected.'
           : 'The group will never receive these messages again.'}
       </p>
-      {errorLine !== undefined && (
-        <p>
-          This selects every dead letter whose error has exactly the first line{' '}
-          <code>
-            <UserText text={errorLine} length={512} />
-          </code>
-          , including older ones that the page has not loaded yet.
-        </p>
+      {!isAll && ids === undefined && <Conditions selection={{ group, ...filter }} />}
+      {usesShownIds && (
+        <Notice tone="warning">
+          Until all nodes are upgraded, this selects only the dead letters that the page has loaded.
+        </Notice>
       )}
     </ActionDialog>
+  )
+}
+
+function Conditions({ selection }: { selection: DeadLetterSelection }): VNode {
+  const { key, error, errorLine, sinceMs, untilMs } = selection
+  const quoted = (text: string | undefined): VNode | false =>
+    text !== undefined && (
+      <code>
+        <UserText text={text} length={512} />
+      </code>
+    )
+  return (
+    <div class="card">
+      <Properties
+        rows={{
+          Error: errorLine === '' ? 'No error text' : quoted(errorLine),
+          'Error contains': quoted(error),
+          Key: quoted(key),
+          'Failed since': sinceMs !== undefined && <Time ms={sinceMs} />,
+          'Failed before': untilMs !== undefined && <Time ms={untilMs} />,
+        }}
+      />
+    </div>
   )
 }

@@ -1,19 +1,26 @@
-// Finds the records of a topic by offset, time or key.
+// Finds the records of a topic by offset, time, key or text.
 import type { TopicSummary } from '@quorate/protocol'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { useStore } from '../../store.ts'
-import { counted } from '../../text/format.ts'
+import { counted, formatCount, localTime } from '../../text/format.ts'
 import { ActionButton, completedActions } from '../../ui/action.tsx'
 import { CommandLine } from '../../ui/code.tsx'
 import { SelectField, TextField } from '../../ui/fields.tsx'
 import { Icon } from '../../ui/icon.tsx'
 import { Card } from '../../ui/layout.tsx'
 import { address, go, href } from '../../ui/location.ts'
+import { Progress } from '../../ui/progress.tsx'
 import { Empty, errorText, Failure, Notice, Skeleton } from '../../ui/states.tsx'
 import { More } from '../../ui/table.tsx'
 import { Download } from './download.tsx'
-import { consumeCommand, type RecordSearch, searchOf, useSearch } from './search.ts'
+import {
+  consumeCommand,
+  type RecordSearch,
+  type SearchResult,
+  searchOf,
+  useSearch,
+} from './search.ts'
 import { RecordTable } from './table.tsx'
 import { Tail } from './tail.tsx'
 
@@ -50,11 +57,6 @@ const starts = [
   ['live', 'Live tail'],
 ] as const
 
-/** Returns a time in the reader's zone, in the form of an `<input type="datetime-local">`. */
-function localTime(ms: number): string {
-  return (new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toJSON() ?? '').slice(0, 19)
-}
-
 function SearchForm({
   topic,
   query,
@@ -69,6 +71,7 @@ function SearchForm({
   )
   const [partition, setPartition] = useState(query.get('partition') ?? '')
   const [key, setKey] = useState(query.get('key') ?? '')
+  const [contains, setContains] = useState(query.get('contains') ?? '')
   const [offset, setOffset] = useState(query.get('offset') ?? '0')
   const [time, setTime] = useState(localTime(Number(query.get('time') ?? Date.now() - 600_000)))
   const partitions = Array.from(
@@ -88,6 +91,7 @@ function SearchForm({
       ...position,
       partition: needsPartition ? partition || 0 : partition,
       key,
+      contains,
     })
     if (link === location.hash) onRepeat()
     else go(link)
@@ -106,6 +110,12 @@ function SearchForm({
       )}
       {start === 'offset' && <TextField label="Offset" value={offset} onInput={setOffset} />}
       <TextField label="Key" placeholder="Any key" value={key} onInput={setKey} />
+      <TextField
+        label="Text"
+        placeholder="In the value or a header"
+        value={contains}
+        onInput={setContains}
+      />
       <button type="submit" class="button" disabled={start === 'time' && time === ''}>
         <Icon name="search" />
         Search
@@ -115,8 +125,10 @@ function SearchForm({
 }
 
 function Results({ search, round }: { search: RecordSearch; round: number }): VNode {
-  const { records, scanned, skipped, ended, error, isSearching, more } = useSearch(search, round)
-  const examined = search.key === undefined ? '' : ` among ${counted(scanned, 'record')} examined`
+  const { found, error, isRunning, stop, more } = useSearch(search, round)
+  const { records, scanned, skipped, ended = false } = found
+  const isFiltered = (search.key ?? search.contains) !== undefined
+  const examined = isFiltered ? ` among ${counted(scanned, 'record')} examined` : ''
   const actions = <ResultActions search={search} isEmpty={records.length === 0} />
   if (error !== undefined && records.length === 0)
     return (
@@ -126,6 +138,14 @@ function Results({ search, round }: { search: RecordSearch; round: number }): VN
     )
   return (
     <Card title={search.order === 'newest' ? 'Newest first' : 'Oldest first'} actions={actions}>
+      {isFiltered && !ended && (
+        <Progress
+          {...progressOf(found, isRunning)}
+          isRunning={isRunning}
+          onStop={stop}
+          onContinue={more}
+        />
+      )}
       {error && <Notice tone="warning">{errorText(error)}</Notice>}
       {skipped > 0 && (
         <Notice tone="neutral">
@@ -134,35 +154,54 @@ function Results({ search, round }: { search: RecordSearch; round: number }): VN
       )}
       {records.length > 0 ? (
         <RecordTable records={records} />
-      ) : isSearching ? (
+      ) : isRunning ? (
         <Skeleton />
       ) : (
-        <Empty
-          icon="search"
-          title={
-            search.key === undefined
-              ? 'There are no records here'
-              : ended
-                ? 'No record has this key'
-                : 'No record with this key was found so far'
-          }
-        >
-          {search.key !== undefined && search.partition === undefined && (
-            <p>
-              The key’s own partition was searched. If the producer chose another partition, select
-              that one.
-            </p>
-          )}
-        </Empty>
+        <NoRecords search={search} ended={ended} />
       )}
-      {(records.length > 0 || scanned > 0) && (
+      {(records.length > 0 || (ended && scanned > 0)) && (
         <More
-          note={`${isSearching ? 'Searching… ' : ''}${counted(records.length, 'record')}${examined}`}
-          label={search.key === undefined ? 'Show more' : 'Search further'}
-          onClick={ended || isSearching ? undefined : more}
+          note={`${counted(records.length, 'record')}${examined}`}
+          onClick={ended || isRunning ? undefined : more}
         />
       )}
     </Card>
+  )
+}
+
+function progressOf(
+  { scanned, remaining }: SearchResult,
+  isRunning: boolean,
+): { note: string; share: number | undefined } {
+  const state = isRunning ? 'Searching…' : 'The search has stopped.'
+  if (!remaining)
+    return { note: `${state} Examined ${counted(scanned, 'record')}.`, share: undefined }
+  const total = scanned + remaining
+  return {
+    note: `${state} Examined ${formatCount(scanned)} of ${counted(total, 'record')}.`,
+    share: scanned / total,
+  }
+}
+
+function NoRecords({ search, ended }: { search: RecordSearch; ended: boolean }): VNode {
+  const { key, contains, partition } = search
+  const wanted = [key && 'key', contains && 'text'].filter(Boolean).join(' and ')
+  if (wanted === '') return <Empty icon="search" title="There are no records here" />
+  return (
+    <Empty
+      icon="search"
+      title={
+        ended ? `No record has this ${wanted}` : `No record with this ${wanted} was found so far`
+      }
+    >
+      {contains !== undefined && <p>The search is case-sensitive.</p>}
+      {key !== undefined && partition === undefined && (
+        <p>
+          The key’s own partition was searched. If the producer chose another partition, select that
+          one.
+        </p>
+      )}
+    </Empty>
   )
 }
 
@@ -175,6 +214,7 @@ function ResultActions({ search, isEmpty }: { search: RecordSearch; isEmpty: boo
           start: 'live',
           partition: search.partition,
           key: search.key,
+          contains: search.contains,
         })}
       >
         <Icon name="play" />

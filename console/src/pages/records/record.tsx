@@ -1,13 +1,13 @@
 // Shows one record: its value and headers, and what each group has done with it.
-import type { FailedAttempt, GroupTrace, RecordState } from '@quorate/protocol'
+import type { GroupTrace, RecordState } from '@quorate/protocol'
 import type { VNode } from 'preact'
 import { call } from '../../api/client.ts'
 import { useLoad } from '../../api/load.ts'
 import { placeOf } from '../../api/selection.ts'
 import { counted, formatBytes } from '../../text/format.ts'
 import { command } from '../../text/shell.ts'
-import { headline } from '../../text/user-text.ts'
 import { ActionButton } from '../../ui/action.tsx'
+import { Attempts } from '../../ui/attempts.tsx'
 import { CommandLine, HeadersView, Preformatted, ValueView } from '../../ui/code.tsx'
 import { Badge, Bytes, Time, type Tone, Unknown, UserText } from '../../ui/figures.tsx'
 import { Card, Page, Properties } from '../../ui/layout.tsx'
@@ -133,7 +133,7 @@ function GroupState({ id, trace }: { id: string; trace: GroupTrace }): VNode {
         {state === 'dead-letter' && (
           <ActionButton
             class="small"
-            opens={<TakeDeadLetters route="replayDeadLetters" {...selection} />}
+            opens={<TakeDeadLetters route="replayDeadLetters" selection={selection} />}
           >
             Replay
           </ActionButton>
@@ -156,27 +156,7 @@ function GroupState({ id, trace }: { id: string; trace: GroupTrace }): VNode {
         )}
       </div>
       {failures.length === 0 && error !== undefined && <Preformatted text={error} />}
-      {failures.map((failure) => (
-        <Attempt key={`${failure.attempt} ${failure.timestampMs}`} failure={failure} />
-      ))}
+      <Attempts failures={failures} />
     </li>
-  )
-}
-
-function Attempt({ failure }: { failure: FailedAttempt }): VNode {
-  return (
-    <details>
-      <summary>
-        Attempt {failure.attempt}{' '}
-        <span class="muted">
-          at <Time ms={failure.timestampMs} /> by <UserText text={failure.member} />
-        </span>
-        :{' '}
-        <span class="mono">
-          <UserText text={headline(failure.error)} length={160} />
-        </span>
-      </summary>
-      <Preformatted text={failure.error} />
-    </details>
   )
 }

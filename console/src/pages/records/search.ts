@@ -1,14 +1,13 @@
 // Describes which records the user is looking for, and finds them page by page. The search is kept in the view's
 // address, so that a link to it can be shared.
 import type { ReadRecord } from '@quorate/protocol/private'
-import { useEffect, useState } from 'preact/hooks'
 import { type Arguments, call } from '../../api/client.ts'
-import { isRefusal } from '../../api/load.ts'
+import { olderNodeError, type Scan, useScan } from '../../api/scan.ts'
 import { command } from '../../text/shell.ts'
 
 export type RecordSearch = Pick<
   Arguments<'readRecords'>,
-  'topic' | 'partition' | 'offset' | 'timeMs' | 'key' | 'order'
+  'topic' | 'partition' | 'offset' | 'timeMs' | 'key' | 'contains' | 'order'
 >
 
 /** A list shows only the beginning of each value. */
@@ -26,23 +25,27 @@ export function searchOf(topic: string, query: URLSearchParams): RecordSearch {
     offset,
     timeMs,
     key: query.get('key') || undefined,
+    contains: query.get('contains') || undefined,
     order: isForwards ? 'oldest' : 'newest',
   }
 }
 
 /** Returns the command that prints the same records. */
 export function consumeCommand(
-  { topic, partition, offset, timeMs, key, order }: RecordSearch,
+  { topic, partition, offset, timeMs, key, contains, order }: RecordSearch,
   isLive = false,
 ): string {
   const time = timeMs === undefined ? undefined : new Date(timeMs).toJSON()
   const from = isLive
     ? 'latest'
-    : (offset ?? time ?? (order === 'newest' && key === undefined ? -pageSize : undefined))
+    : (offset ??
+      time ??
+      (order === 'newest' && (key ?? contains) === undefined ? -pageSize : undefined))
   return command('consume', [String(topic)], {
     '--partition': partition,
     '--from': from,
     '--key': key,
+    '--contains': contains,
     '--follow': isLive,
     '-o': 'jsonl',
   })
@@ -55,66 +58,41 @@ export interface SearchResult {
   readonly skipped: number
   readonly next?: string | undefined
   readonly ended?: boolean
-  readonly error?: Error | undefined
+  /** The number of records that a search for text has still to examine. */
+  readonly remaining?: number | undefined
+  /** The search pauses when it has found `wanted` records, or has examined `scanEnd`. */
+  readonly wanted: number
+  readonly scanEnd: number
 }
 
-const retryMs = 1000
-/** A search by key pauses after examining this many records, because it keeps a node busy. */
+/** A search pauses after examining this many records, because it keeps a node busy. */
 const scanStep = 1_000_000
 
-/** Reads until a page is full. `isSearching` is true meanwhile, and `more` asks for another page. */
+/** Reads until a page is full. `more` asks for another page. */
 export function useSearch(
   search: RecordSearch,
   round: number,
-): SearchResult & { isSearching: boolean; more: () => void } {
-  const key = JSON.stringify([search, round])
-  const empty = { key, wanted: pageSize, scanEnd: scanStep, records: [], scanned: 0, skipped: 0 }
-  const [stored, setState] = useState<
-    SearchResult & { key: string; wanted: number; scanEnd: number }
-  >(empty)
-  const state: typeof stored = stored.key === key ? stored : empty
-  const isSearching =
-    !state.ended &&
-    state.records.length < state.wanted &&
-    state.scanned < state.scanEnd &&
-    !(state.error && isRefusal(state.error))
-  useEffect(() => {
-    if (!isSearching) return undefined
-    const stopped = new AbortController()
-    const request = {
-      ...search,
-      after: state.next,
-      limit: state.wanted - state.records.length,
-      maxValueBytes: previewBytes,
-    }
-    const read = (): Promise<void> =>
-      call('readRecords', request, stopped.signal).then(
-        ({ records, scanned, skipped = 0, next, ended }) =>
-          setState({
-            ...state,
-            records: [...state.records, ...records],
-            scanned: state.scanned + scanned,
-            skipped: state.skipped + skipped,
-            next,
-            ended,
-            error: undefined,
-          }),
-        (error: Error) => void (stopped.signal.aborted || setState({ ...state, error })),
-      )
-    const timer = setTimeout(read, state.error ? retryMs : 0)
-    return () => {
-      clearTimeout(timer)
-      stopped.abort()
-    }
-  }, [key, stored])
-  return {
-    ...state,
-    isSearching,
-    more: () =>
-      setState({
-        ...state,
-        wanted: state.records.length + pageSize,
-        scanEnd: state.scanned + scanStep,
-      }),
-  }
+): Scan<SearchResult> & { more: () => void } {
+  const scan = useScan<SearchResult>(
+    JSON.stringify([search, round]),
+    { wanted: pageSize, scanEnd: scanStep, records: [], scanned: 0, skipped: 0 },
+    (found) => !found.ended && found.records.length < found.wanted && found.scanned < found.scanEnd,
+    async (found, signal) => {
+      const limit = found.wanted - found.records.length
+      const request = { ...search, after: found.next, limit, maxValueBytes: previewBytes }
+      const page = await call('readRecords', request, signal)
+      if (search.contains !== undefined && page.remaining === undefined) throw olderNodeError()
+      return {
+        ...found,
+        ...page,
+        records: [...found.records, ...page.records],
+        scanned: found.scanned + page.scanned,
+        skipped: found.skipped + (page.skipped ?? 0),
+      }
+    },
+  )
+  const { records, scanned } = scan.found
+  const more = (): void =>
+    scan.resume({ wanted: records.length + pageSize, scanEnd: scanned + scanStep })
+  return { ...scan, more }
 }

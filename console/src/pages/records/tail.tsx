@@ -28,7 +28,7 @@ interface TailState {
 }
 
 /** Collects the new records, and renders them four times a second at most. */
-function useTail({ topic, partition, key }: RecordSearch): TailState {
+function useTail({ topic, partition, key, contains }: RecordSearch): TailState {
   const [mode, setMode] = useState<TailState['mode']>('live')
   const [records, setRecords] = useState<readonly ReadRecord[]>([])
   const [arrived] = useState<{ records: ReadRecord[]; excess: number }>({ records: [], excess: 0 })
@@ -36,12 +36,12 @@ function useTail({ topic, partition, key }: RecordSearch): TailState {
   // An ordinary request finds the end of the topic, so that a stream that breaks before its first record misses none.
   const start = useLoad(
     `${isLive}`,
-    (signal) => call('readRecords', { topic, partition, key, from: 'latest' }, signal),
+    (signal) => call('readRecords', { topic, partition, key, contains, from: 'latest' }, signal),
     'once',
   )
   const { isOpen, error } = useStream(
     'tailRecords',
-    { topic, partition, key, maxValueBytes: previewBytes, after: start.data?.next },
+    { topic, partition, key, contains, maxValueBytes: previewBytes, after: start.data?.next },
     isLive && start.data !== undefined,
     (reply) => {
       arrived.records = [...arrived.records, ...reply.records].slice(-tailLength)
