@@ -2,7 +2,8 @@
 // also open their Kafka ports.
 
 import { type Client, topic } from '@quorate/client'
-import { kafkaLevel, latestLevel, searchLevel } from '@quorate/node/limits/level'
+import { kafkaLevel, latestLevel } from '@quorate/node/limits/level'
+import { searchLevel } from '@quorate/protocol/private'
 import {
   PlannedCluster,
   type PlannedOptions,
@@ -120,6 +121,12 @@ async function startRelay(
   }
 }
 
+/** Checks that a released node refuses a filter that it does not know. Ignoring it would delete all dead letters. */
+async function expectTimeFilterRefused({ admin }: Client): Promise<void> {
+  const deletion = admin.deleteDeadLetters('orders', { until: new Date(0) })
+  await expect(deletion).rejects.toThrow('has no field "untilMs"')
+}
+
 /** Checks that n1 refuses a Kafka client, and that both its log and `cluster status` give the reason. */
 async function expectKafkaRefused(cluster: PlannedCluster): Promise<void> {
   const reason = `feature level ${kafkaLevel}`
@@ -176,11 +183,7 @@ test.for(releases)(
     )
     const checkRelay =
       release.level >= levelOf.heldRecords ? await startRelay(cluster, client, older) : undefined
-    if (checkRelay !== undefined && release.level < searchLevel) {
-      // A node that ignored the filter would delete all dead letters.
-      const deletion = client.admin.deleteDeadLetters('orders', { until: new Date(0) })
-      await expect(deletion).rejects.toThrow('has no field "untilMs"')
-    }
+    if (checkRelay && release.level < searchLevel) await expectTimeFilterRefused(client)
     await older.call('startLoad', { topic: 'old', partitions, everyMs })
     const load = new RecordedLoad(client, { topic: 'new', partitions, everyMs })
     stoppedAfterwards(load, onTestFinished).start()
