@@ -4,6 +4,8 @@
 const emailAddress = /(?<![\w.+@-])[\w.+-]*@[\w.+@-]*\w/g
 /** The name of an error's class is never an id, even with a digit as in `S3Error`. */
 const className = /^[A-Z]\w*(?:Error|Exception)$/
+/** Matches the code and status that the client library puts after that name. They tell kinds of errors apart. */
+const classAndCodes = /^\w*(?:[Ee]rror|Exception)(?: \[[\w.-]+\]){1,2}/
 /** Matches a word with a digit, and the random ids that happen to have none: `deadbeef` and `cus_NffrFeUfNVxHib`. */
 const id = /\d|^[a-f]{8,}$|^[a-z]+_(?=(?:[a-z]*[A-Z]){3})[A-Za-z]{14,}$/
 /** Matches the word that says what an id names, as in `order-17`, but not the beginning of a UUID. */
@@ -20,7 +22,13 @@ function firstLine(error: string): string {
  * and is its own pattern.
  */
 export function errorPattern(error: string): string {
-  return firstLine(error)
+  const line = firstLine(error)
+  const kept = classAndCodes.exec(line)?.[0] ?? ''
+  return kept + withoutIds(line.slice(kept.length))
+}
+
+function withoutIds(text: string): string {
+  return text
     .replace(emailAddress, '*')
     .replace(/[\w-]+/g, (word) =>
       id.test(word) && !className.test(word) ? `${idPrefix.exec(word)?.[0] ?? ''}*` : word,

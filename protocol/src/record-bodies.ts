@@ -60,7 +60,7 @@ const readRequestFields = {
    * Returns only the records that have this text in their value, or in the name or the value of a header. The search is
    * case-sensitive. It needs feature level 7.
    */
-  contains: optional(refined(text, { minLength: 1, maxLength: 256, checkSpelling: false })),
+  contains: optional(refined(text, { minLength: 1, maxLength: 250, checkSpelling: false })),
   /** The maximum number of records. The default is 100. */
   limit: optional(refined(positive, { maximum: 1000 })),
   /** Cuts each value off after this many bytes. */

@@ -14,12 +14,17 @@ test.each([
   ['S3Error: GET /invoices/17/pdf', 'S3Error: GET /invoices/*/pdf'],
   ['订单17不存在', '订单*不存在'],
   ['PrismaClientKnownRequestError: card_declined', 'PrismaClientKnownRequestError: card_declined'],
+  [
+    'PrismaClientKnownRequestError [P2002]: \nInvalid call',
+    'PrismaClientKnownRequestError [P2002]: ',
+  ],
+  ['error [23505] [409]: row [17]', 'error [23505] [409]: row [*]'],
 ])('the pattern of %j is %j', (error, pattern) => {
   expect(errorPattern(error)).toBe(pattern)
 })
 
 test('a pattern fits into a filter, and an error that looks like it is in the same group', () => {
-  const unit = fc.constantFrom(...'*.:-_@+ 1aZ\n', 'cus_', 'deadbeef', 'Error', 'a@b.c')
+  const unit = fc.constantFrom(...'*.:-_@+ 1aZ\n', 'cus_', 'deadbeef', 'Error', ' [1]', 'a@b.c')
   const property = fc.property(fc.string({ unit }), (error) => {
     const pattern = errorPattern(error)
     expect(pattern.length).toBeLessThanOrEqual(error.length)

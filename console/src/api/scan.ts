@@ -1,6 +1,7 @@
 // Runs a long search as a series of short requests. A node keeps nothing between them, so it stops working as soon as the
 // user stops the search or leaves the view.
 import { useEffect, useState } from 'preact/hooks'
+import { ApiError } from './client.ts'
 import { isRefusal } from './load.ts'
 
 export interface Scan<Found> {
@@ -23,6 +24,10 @@ interface ScanState<Found> {
 
 const retryMs = 1000
 
+function isFinal(error: Error): boolean {
+  return isRefusal(error) || (error instanceof ApiError && error.code === 'QUORATE_UNSUPPORTED')
+}
+
 /** Repeats `step` while `wantsMore` returns true. It starts again from `empty` whenever `key` changes. */
 export function useScan<Found>(
   key: string,
@@ -34,7 +39,7 @@ export function useScan<Found>(
   const current = (state: ScanState<Found>): ScanState<Found> =>
     state.key === key ? state : { key, found: empty }
   const { found, error, isStopped = false } = current(stored)
-  const isRunning = !isStopped && wantsMore(found) && !(error && isRefusal(error))
+  const isRunning = !isStopped && wantsMore(found) && !(error && isFinal(error))
   useEffect(() => {
     if (!isRunning) return undefined
     const ended = new AbortController()
@@ -66,5 +71,6 @@ export function useScan<Found>(
 
 /** Returns the error for a reply that shows that the node has ignored a part of the search. */
 export function olderNodeError(): Error {
-  return new Error('The node that answered is too old for this search. Upgrade all nodes.')
+  const message = 'The node that answered is too old for this search. Upgrade all nodes.'
+  return new ApiError(message, 501, 'QUORATE_UNSUPPORTED', false)
 }

@@ -1,5 +1,18 @@
 // Decides whether a record contains a text, in the same way for the operation `read` and for `quorate consume`.
-import type { RecordHeader } from '@quorate/protocol'
+import { QuorateError, type RecordHeader } from '@quorate/protocol'
+
+/** `Buffer.includes` takes linear time only up to this length. With a longer text, it can be 300 times slower. */
+const textBytesMax = 250
+
+/** Throws QUORATE_INVALID_REQUEST if a node must not search for this text. */
+export function checkSearchText(text: string): void {
+  const bytes = Buffer.byteLength(text)
+  if (bytes > textBytesMax)
+    throw new QuorateError(
+      'QUORATE_INVALID_REQUEST',
+      `contains has ${bytes} bytes in UTF-8, but can have at most ${textBytesMax}`,
+    )
+}
 
 export class SearchText {
   readonly #text: string

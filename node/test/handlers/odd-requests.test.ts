@@ -186,7 +186,10 @@ const table: Table = {
     offset: [...number('offset'), [0, 'offset needs partition']],
     timeMs: number('timeMs'),
     key: each('key must be a string', 1, 'k'.repeat(4097)),
-    contains: each('contains must be a string', 1, '', 't'.repeat(257)),
+    contains: [
+      ...each('contains must be a string', 1, '', 't'.repeat(251)),
+      ['ü'.repeat(126), 'contains has 252 bytes'],
+    ],
     limit: each('limit must be a whole number', 0, 1001, '3'),
     maxValueBytes: number('maxValueBytes'),
     waitMs: each('waitMs must be a whole number', -1, 20_001),

@@ -200,6 +200,7 @@ class Merge {
   }
 
   #mayFinishBatch({ isInBatch }: PartitionWalk): boolean {
+    if (this.#walk.text === undefined) return false
     return isInBatch && this.#context.host.monotonicMs() < this.#untilMs + overtimeMs
   }
 

@@ -19,6 +19,7 @@ import type { TopicMetadata } from '../../metadata/machine.ts'
 import { partitionCountsOf } from '../../metadata/state.ts'
 import { required } from '../../observe/invariants.ts'
 import { recordToShow } from '../../partition/leader/batch-decoder.ts'
+import { checkSearchText } from '../../text/record-search.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { endWaitMethod, waitSliceMs } from '../common/long-polls.ts'
@@ -52,7 +53,8 @@ const ofOneNode: ReadonlySet<string> = new Set<ErrorCode>([
 ])
 
 function* handleRead(context: Context, request: ApiRequest<'read'>): ReplyTask<'read'> {
-  const { partition, from, offset, timeMs } = request.body
+  const { partition, from, offset, timeMs, contains = '' } = request.body
+  checkSearchText(contains)
   if ([from, offset, timeMs].filter((start) => start !== undefined).length > 1)
     throw invalidRequest('give only one of from, offset and timeMs')
   if (offset !== undefined && partition === undefined)
