@@ -1,5 +1,6 @@
 """Wrong addresses, credentials and rights raise errors that name the cause."""
 
+import asyncio
 import json
 import os
 import socket
@@ -9,9 +10,9 @@ from importlib.resources import files
 from pathlib import Path
 
 import pytest
-from support import NODES, WAIT_SECONDS, stored
+from support import NODES, TLS, WAIT_SECONDS, stored
 
-from quorate import Client, QuorateError
+from quorate import AsyncClient, Client, QuorateError
 
 NATS = os.environ["QUORATE_SERVER"].split(",")[0].split("//")[-1]
 APP = json.loads(Path("app.json").read_text())
@@ -92,17 +93,39 @@ def test_rotated_credentials_need_no_restart(tmp_path, topic):
 
 def test_parent_and_child_both_send_after_a_fork(topic):
     program = f"""
-import os, quorate
+import os, signal, threading, quorate
 client = quorate.Client()
 client.send({topic!r}, 1, key="k")
-if os.fork():
+inside, forked = threading.Event(), threading.Event()
+def hold_lock(inner):
+    inside.set()
+    forked.wait()
+    return inner.cancel({topic!r}, timer="none")
+threading.Thread(target=client._run, args=[hold_lock]).start()
+inside.wait()
+is_parent = os.fork()
+signal.alarm({WAIT_SECONDS})
+if is_parent:
+    forked.set()
     os.wait()
-    client.send({topic!r}, 0, timer="is not repeated if the child has broken the connection", delay="1h")
+    client.send({topic!r}, 0, timer="is not repeated if the child has broken the connection", delay="4m")
 client.send({topic!r}, 2, key="k")
 """
     command = [sys.executable, "-Wignore::DeprecationWarning", "-c", program]
     assert subprocess.run(command, capture_output=True, check=False, timeout=WAIT_SECONDS).stderr == b""
     assert stored(topic) == [1, 2, 2]
+
+
+def test_client_drops_an_idle_connection_before_the_node_does(topic):
+    async def main():
+        async with AsyncClient() as client:
+            await client.send(topic, 1)
+            session = client._nodes._session
+            async with session.get(f"{NODES[0]}/api/session", ssl=TLS) as response:
+                node_seconds = int(response.headers["Keep-Alive"].removeprefix("timeout="))
+            assert session.connector._keepalive_timeout < node_seconds
+
+    asyncio.run(main())
 
 
 def test_wheel_is_typed():

@@ -14,6 +14,10 @@ FROM_NODE = {
 }
 
 
+def pending(topic):
+    return [each["id"] for each in admin("GET", f"/topics/{topic}/delayed")["records"]]
+
+
 @pytest.mark.parametrize("codec", FROM_NODE)
 def test_values_of_the_node_client_are_read_and_sent_back(client, codec):
     messages, topic = [], f"app-{codec}"
@@ -38,7 +42,7 @@ def test_delay_until_a_time(client, topic):
     sent = client.send(topic, 1, delay=due)
     assert sent.deliver_at_ms == due.timestamp() * 1000
     assert client.cancel(topic, sent.id)
-    assert admin("GET", f"/topics/{topic}/delayed")["records"] == []
+    assert pending(topic) == []
     assert not client.cancel(topic, timer="none")
 
 
@@ -75,13 +79,35 @@ def test_refusal_after_a_lost_reply_is_an_unknown_outcome(proxy, topic):
     assert stored(topic) == [1]
 
 
+def test_repeated_cancellation_spares_a_newer_timer(proxy, topic):
+    def replace_and_lose_reply(ask):
+        reply = ask()
+        if pending(topic):
+            return reply
+        proxy.rules.clear()
+        admin("POST", f"/topics/{topic}/records", {"timer": "a", "delay": "1h", "valueJson": 2})
+
+    with Client(proxy.url) as client:
+        client.send(topic, 1, timer="a", delay="1h")
+        proxy.rules["/cancel"] = replace_and_lose_reply
+        assert client.cancel(topic, timer="a")
+    assert len(pending(topic)) == 1
+
+
+def test_far_timer_is_set_again_after_a_lost_reply(proxy, topic):
+    with Client(proxy.url) as client:
+        for delay in ("5m", timedelta(days=14), datetime.now(UTC) + timedelta(hours=1)):
+            proxy.lose_reply("/records")
+            sent = client.send(topic, 1, timer="a", delay=delay)
+            assert pending(topic) == [sent.id]
+
+
 def test_call_that_cannot_be_repeated_safely_has_an_unknown_outcome(proxy, topic):
     with Client(proxy.url) as client:
-        proxy.lose_reply("/records")
-        with pytest.raises(QuorateError, match="outcome is unknown"):
-            client.send(topic, 1, timer="a", delay="1h")
-        proxy.lose_reply("/cancel")
-        assert client.cancel(topic, timer="a")
+        for delay in ("299s", timedelta(minutes=1), datetime.now(UTC) + timedelta(minutes=1)):
+            proxy.lose_reply("/records")
+            with pytest.raises(QuorateError, match="outcome is unknown"):
+                client.send(topic, 1, timer="a", delay=delay)
         admin("PATCH", f"/topics/{topic}", {"idempotencyWindowMs": 1000})
         proxy.lose_reply("/records")
         with pytest.raises(QuorateError, match="outcome is unknown"):

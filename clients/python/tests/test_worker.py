@@ -4,6 +4,7 @@ import asyncio
 import os
 import socket
 import threading
+import time
 
 import pytest
 from support import WAIT_SECONDS, admin, lag, refusal, until, working
@@ -79,7 +80,7 @@ def test_node_without_batch_acknowledgements_is_served(proxy, topic):
     assert lag(topic) == 0
 
 
-def test_retry_waits_for_the_thread_that_has_timed_out(proxy, topic):
+def test_retry_waits_for_the_thread_that_has_lost_its_lease(proxy, topic):
     events, received = [], []
 
     def receive(ask):
@@ -95,10 +96,111 @@ def test_retry_waits_for_the_thread_that_has_timed_out(proxy, topic):
         events.append(("end", message.attempt))
 
     asked_again, proxy.rules["/receive"] = threading.Event(), receive
-    with Client(proxy.url) as client, working(client, topic, handle, timeout=0.1, settings=TWO_ATTEMPTS):
+    with Client(proxy.url) as client, working(client, topic, handle, settings=TWO_ATTEMPTS):
         client.send(topic, 1, key="k")
+        until(lambda: events)
+        admin("POST", f"/leases/{received[0]['lease']}/fail", {"reason": "lost"})
         until(lambda: len(events) == 4)
     assert events == [("start", 1), ("end", 1), ("start", 2), ("end", 2)]
+
+
+@pytest.mark.parametrize("isolated", [False, True])
+def test_hung_thread_keeps_its_key_while_its_message_becomes_a_dead_letter(proxy, topic, isolated):
+    seen, release = [], threading.Event()
+
+    def handle(message):
+        seen.append(message.value)
+        release.wait(2 * WAIT_SECONDS)
+
+    proxy.rules["/receive"] = lambda ask: (200, ask()[1] | {"isolated": isolated})
+    settings = {"retry": {"attempts": 3, "backoffMs": [1]}}
+    with Client(proxy.url) as client, working(client, topic, handle, timeout=0.02, settings=settings):
+        client.send(topic, 1, key="k")
+        until(lambda: seen and dead_letters(topic))
+        release.set()
+    assert seen == [1]
+    assert "an earlier handler of the same key" in dead_letters(topic)["k"]["error"]
+
+
+def prefetch_two(proxy, topic):
+    """Makes the next reply hold the messages a and b, even if the worker asks for one."""
+
+    def receive(_):
+        del proxy.rules["/receive"]
+        messages = []
+        while len(messages) < 2:
+            messages += admin("POST", f"/groups/{topic}/topics/{topic}/receive", {"waitMs": 100})["messages"]
+        return 200, {"messages": sorted(messages, key=lambda each: each["key"])}
+
+    admin("POST", f"/topics/{topic}/records/batch", {"records": [{"key": key, "valueJson": 1} for key in "ab"]})
+    proxy.rules["/receive"] = receive
+
+
+def test_prefetched_message_fails_when_all_threads_hang(proxy, topic):
+    seen, release = [], threading.Event()
+
+    def handle(message):
+        seen.append(message.key)
+        release.wait(2 * WAIT_SECONDS)
+
+    prefetch_two(proxy, topic)
+    options = {"concurrency": 1, "timeout": 0.02, "settings": {"retry": {"attempts": 1}}}
+    with Client(proxy.url) as client, working(client, topic, handle, **options):
+        until(lambda: seen and len(dead_letters(topic)) == 2)
+        release.set()
+    assert seen == ["a"]
+    assert "all threads" in dead_letters(topic)["b"]["error"]
+
+
+@pytest.mark.parametrize("in_threads", [False, True])
+@pytest.mark.parametrize("is_confirmed", [False, True])
+def test_message_that_has_waited_starts_only_with_a_confirmed_lease(
+    proxy, topic, monkeypatch, in_threads, is_confirmed
+):
+    seen, stop = [], threading.Event()
+
+    def handle(message):
+        seen.append(message.key)
+        monkeypatch.setattr("quorate._leases.monotonic", lambda: time.monotonic() + 2)
+        if not is_confirmed:
+            proxy.rules["/extend"] = refusal(503, "QUORATE_NO_LEADER")
+        stop.set()
+
+    async def main():
+        async with AsyncClient(proxy.url) as client:
+            await client.consume(topic, handle, group=topic, concurrency=1, stop=stop)
+
+    prefetch_two(proxy, topic)
+    if in_threads:
+        with Client(proxy.url) as client:
+            client.consume(topic, handle, group=topic, concurrency=1, stop=stop)
+    else:
+        asyncio.run(main())
+    assert (seen, lag(topic)) == ((["a", "b"], 0) if is_confirmed else (["a"], 1))
+
+
+def test_handler_whose_task_group_fails_is_retried_and_acknowledged(topic):
+    async def child():
+        raise ValueError
+
+    async def handle(message):
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(child())
+        except ExceptionGroup:
+            if message.attempt == 1:
+                raise
+            stop.set()
+
+    async def main():
+        # Only a second cancellation ends a worker that is stuck.
+        async with AsyncClient() as client, asyncio.timeout(WAIT_SECONDS), asyncio.timeout(WAIT_SECONDS + 1):
+            await client.send(topic, 1)
+            await client.consume(topic, handle, group=topic, settings=TWO_ATTEMPTS, stop=stop)
+
+    stop = asyncio.Event()
+    asyncio.run(main())
+    assert (lag(topic), dead_letters(topic)) == (0, {})
 
 
 def test_message_that_may_crash_the_worker_is_handled_alone(proxy, topic):

@@ -8,7 +8,7 @@ from typing import Any, Self, Unpack
 from ._config import CredentialsPath, Servers
 from ._errors import QuorateError, invalid
 from ._nodes import ANSWER_SECONDS, Nodes, segment
-from ._records import SendOptions, Sent, record_of
+from ._records import SendOptions, Sent, record_of, seconds_until
 from ._worker import ConsumeOptions, Handler, Worker
 
 CALLS_MAX = 64
@@ -42,11 +42,14 @@ class AsyncClient:
 
     async def _store(self, topic: str, record: dict[str, Any], started: float) -> Any:
         route, deadline = f"POST /topics/{topic}/records", started + self._timeout
+        if "timer" in record:
+            # A timer has no idempotency key. If it may have been delivered, setting it again could deliver it twice.
+            repeatable = "delay" not in record or seconds_until(record["delay"]) >= 10 * self._timeout
+            return await self._nodes.call(route, record, deadline, repeatable=repeatable)
         try:
-            return await self._nodes.call(route, record, deadline, repeatable="cron" in record or "every" in record)
+            return await self._nodes.call(route, record, deadline, repeatable=False)
         except QuorateError as error:
-            # A timer has no idempotency key. If it has been delivered, setting it again would deliver it twice.
-            if error.outcome != "unknown" or "timer" in record or monotonic() >= deadline:
+            if error.outcome != "unknown" or monotonic() >= deadline:
                 raise
             first = error
         try:
@@ -66,6 +69,11 @@ class AsyncClient:
         route, deadline = f"POST /topics/{segment('topic', topic)}/delayed/cancel", monotonic() + self._timeout
         body = {name: each for name, each in (("id", id), ("timer", timer)) if each is not None}
         async with self._calls:
+            if timer is not None:  # A repeated cancellation by name could remove a newer timer.
+                found = await self._nodes.call(route, {**body, "dryRun": True}, deadline)
+                if "id" not in found:
+                    return bool(found["cancelled"])
+                body = {"id": found["id"]}
             return bool((await self._nodes.call(route, body, deadline))["cancelled"])
 
     async def consume(self, topic: str, handler: Handler, *, group: str, **options: Unpack[ConsumeOptions]) -> None:

@@ -30,7 +30,7 @@ class Client:
     def __init__(self, servers: Servers = None, *, credentials: CredentialsPath = None, timeout: float = 30) -> None:
         self._create = partial(AsyncClient, servers, credentials=credentials, timeout=timeout)
         self._create()  # This reports wrong arguments now instead of at the first call.
-        self._lock = threading.Lock()
+        self._locks: dict[int, threading.Lock] = {}
         self._by_process: dict[int, tuple[AsyncClient, asyncio.AbstractEventLoop]] = {}
         self._is_closed = False
         atexit.register(self.close)
@@ -62,13 +62,17 @@ class Client:
         atexit.unregister(self.close)
         if os.getpid() in self._by_process:
             self._run(AsyncClient.close)
-        with self._lock:
+        with self._lock():
             self._is_closed = True
             if own := self._by_process.pop(os.getpid(), None):
                 own[1].call_soon_threadsafe(own[1].stop)
 
+    def _lock(self) -> threading.Lock:
+        """Each process has its own lock, because a fork may copy a lock that another thread holds."""
+        return self._locks.setdefault(os.getpid(), threading.Lock())
+
     def _run(self, call: Callable[[AsyncClient], Coroutine[Any, Any, Result]]) -> Result:
-        with self._lock:
+        with self._lock():
             if self._is_closed:
                 raise QuorateError("QUORATE_CLOSED", "the client is closed")
             if os.getpid() not in self._by_process:

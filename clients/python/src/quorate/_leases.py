@@ -16,6 +16,8 @@ log = logging.getLogger("quorate")
 BATCH_MAX = 100
 # A lease lasts 30 seconds, which leaves time to find out that a node is frozen and to ask another.
 EXTEND_SECONDS = 8.0
+# A lease ends early if its node dies, so a message that has waited this long starts only after an extension.
+CONFIRM_SECONDS = 1.0
 LINGER_SECONDS = 0.005
 
 
@@ -23,8 +25,13 @@ LINGER_SECONDS = 0.005
 class Lease:
     name: str
     message_id: str
+    received_at: float
     extended_at: float
+    has_started: bool = False
     has_ended: bool = False
+
+    def needs_confirmation(self) -> bool:
+        return not self.has_ended and monotonic() - self.received_at >= CONFIRM_SECONDS
 
 
 class Leases:
@@ -39,7 +46,11 @@ class Leases:
         for lease in self.held:
             if not lease.has_ended and monotonic() - lease.extended_at >= EXTEND_SECONDS:
                 lease.extended_at = monotonic()
-                self._tasks.create_task(self._request(lease, "extend", {}))
+                self._tasks.create_task(self.extend(lease))
+
+    async def extend(self, lease: Lease) -> None:
+        """Ends the lease if the extension fails before its handler has started."""
+        await self._request(lease, "extend", {})
 
     def acknowledge(self, lease: Lease) -> None:
         lease.has_ended = True
@@ -96,6 +107,6 @@ class Leases:
         except QuorateError as error:
             if action != "extend" or not lease.has_ended:
                 log.warning("could not %s %s, so it may be delivered again: %s", action, lease.message_id, error)
-            if error.code == "QUORATE_LEASE_LOST":
+            if error.code == "QUORATE_LEASE_LOST" or not lease.has_started:
                 lease.has_ended = True
                 self.held.discard(lease)

@@ -17,6 +17,8 @@ from ._errors import QuorateError, invalid
 
 # A running node answers within 5 seconds, even if it has to wait for another node.
 ANSWER_SECONDS = 6.0
+# A node closes an idle connection after 10 seconds. A request that is sent just then would have an unknown outcome.
+IDLE_SECONDS = 5.0
 
 
 @dataclass
@@ -89,8 +91,9 @@ class Nodes:
             raise QuorateError("QUORATE_CLOSED", "the client is closed")
         if (seconds := min(ANSWER_SECONDS, deadline - monotonic())) <= 0:
             raise QuorateError("QUORATE_TIMEOUT", "the timeout passed before the request could be sent", True)
-        # The callers limit their requests. A limit here would let sends delay the extension of leases.
-        self._session = self._session or aiohttp.ClientSession(connector=aiohttp.TCPConnector(limit=0))
+        if not self._session:  # The callers limit their requests. A limit here would let sends delay extensions.
+            connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=IDLE_SECONDS)
+            self._session = aiohttp.ClientSession(connector=connector)
         headers = self._login.headers if node.is_verified else {}
         is_change = method != "GET"
         request = self._session.request(

@@ -1,15 +1,17 @@
 """Converts between Python values and the JSON of the HTTP API. The codecs match those of the Node.js client."""
 
 import json
+import re
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, TypedDict, get_args
 
 from ._errors import TerminalError, invalid
 
 Codec = Literal["json", "text", "bytes"]
+UNIT_SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
 
 class SendOptions(TypedDict, total=False):
@@ -67,6 +69,16 @@ def duration(name: str, given: object) -> str | int | None:
         return given.isoformat(timespec="milliseconds")
     wanted = "have a time zone" if isinstance(given, datetime) else "be a timedelta or a text such as '30s'"
     raise invalid(f"{name} must {wanted}, but is {given!r}")
+
+
+def seconds_until(delay: str | int) -> float:
+    """Takes a result of `duration`, and returns 0 for a text that it does not understand."""
+    if parts := re.fullmatch(r"(\d+(?:\.\d+)?)(ms|s|m|h|d)?", str(delay)):
+        return float(parts[1]) * UNIT_SECONDS[parts[2] or "ms"]
+    try:
+        return (datetime.fromisoformat(str(delay)) - datetime.now(UTC)).total_seconds()
+    except (TypeError, ValueError):
+        return 0
 
 
 def record_of(value: object, options: SendOptions) -> dict[str, Any]:

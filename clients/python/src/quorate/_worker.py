@@ -53,10 +53,12 @@ class Worker:
         self._slots = asyncio.Semaphore(self._concurrency)
         self._progress = asyncio.Event()
         self._order: str | None = None
-        self._last_of_key: dict[object, asyncio.Task[Any]] = {}
+        self._task_of_key: dict[object, asyncio.Task[Any]] = {}
         self._threads: Threads | None = None
         self._running: dict[Lease, tuple[float, asyncio.Task[Any] | None]] = {}
         """The start time of each running handler, and its task unless it runs in a thread. Threads change this too."""
+        self._hung: set[Lease] = set()
+        """The leases whose threads are still running after their timeout."""
         self._unhandled = 0
         self._mean_seconds: float | None = None
         self.is_stopping = False
@@ -66,7 +68,7 @@ class Worker:
         self._threads = Threads(self._concurrency) if in_threads else None
         refusal = None
         async with self._tasks:
-            ticker = self._tasks.create_task(self._tick())
+            self._ticker = self._tasks.create_task(self._tick())
             while not self._should_stop() and not refusal:
                 try:
                     await self._receive()
@@ -76,8 +78,8 @@ class Worker:
                         await asyncio.sleep(0.5)
                     else:
                         refusal = error
-            await self._until(self._is_idle)
-            ticker.cancel()
+            await self._until(lambda: not self._unhandled and not self._leases.held)
+            self._ticker.cancel()
         if self._threads:
             self._threads.shutdown(wait=False)
         if refusal:
@@ -88,10 +90,9 @@ class Worker:
         is_exiting = self._threads is not None and not threading.main_thread().is_alive()
         return is_exiting or self.is_stopping or ("stop" in self._options and self._options["stop"].is_set())
 
-    def _is_idle(self) -> bool:
-        return not self._unhandled and not self._leases.held
-
     def _room(self) -> int:
+        if len(self._hung) >= self._concurrency:
+            return 0
         prefetch = int(self._concurrency * PREFETCH_SECONDS / self._mean_seconds) if self._mean_seconds else 0
         room = self._concurrency + min(prefetch, BATCH_MAX) - self._unhandled
         return min(room, BATCH_MAX, self._concurrency + UNCONFIRMED_MAX - len(self._leases.held))
@@ -107,11 +108,20 @@ class Worker:
             self._leases.extend_due()
             for lease, (started, task) in self._running.copy().items():
                 if monotonic() > started + self._timeout and self._running.pop(lease, None) is not None:
-                    problem = f"the handler did not finish within {self._timeout} s"
-                    self._leases.fail(lease, QuorateError("QUORATE_HANDLER_TIMEOUT", problem))
-                    if task:  # A thread cannot be cancelled, so it keeps its key until it returns.
+                    self._time_out(lease, "the handler")
+                    if task:
                         task.cancel()
+                    else:  # A thread cannot be cancelled, so it keeps its key until it returns.
+                        self._hung.add(lease)
+            if len(self._hung) >= self._concurrency:
+                for lease in self._leases.held:
+                    if not lease.has_started and not lease.has_ended:
+                        self._time_out(lease, "the handlers that occupy all threads")
             self._progress.set()
+
+    def _time_out(self, lease: Lease, culprit: str) -> None:
+        problem = f"{culprit} did not finish within {self._timeout} s"
+        self._leases.fail(lease, QuorateError("QUORATE_HANDLER_TIMEOUT", problem))
 
     async def _receive(self) -> None:
         if self._order is None:
@@ -123,15 +133,16 @@ class Worker:
             return
         wanted = {"max": self._room(), "waitMs": POLL_MS, "member": self._member}
         reply = await self._nodes.call(f"POST {self._path}/receive", wanted)
+        now = monotonic()
         for fields in reply["messages"]:
-            lease = Lease(fields["lease"], fields["id"], monotonic())
+            lease = Lease(fields["lease"], fields["id"], now, now)
             self._leases.held.add(lease)
             if reply.get("isolated"):  # If this message crashes the process, no other message may lose an attempt.
-                await self._until(lambda: not self._unhandled and len(self._leases.held) <= 1)
+                await self._until(lambda: len(self._leases.held) <= 1)
             self._unhandled += 1
             self._tasks.create_task(self._process(fields, lease))
         if reply.get("isolated"):
-            await self._until(self._is_idle)
+            await self._until(lambda: not self._leases.held)
 
     async def _process(self, fields: Mapping[str, Any], lease: Lease) -> None:
         task = asyncio.current_task()
@@ -139,20 +150,24 @@ class Worker:
         # The cluster leases one message of a key at a time, but the handler of a lost lease may still be running.
         by_key = fields.get("key", fields.get("keyBase64", fields["id"]))
         key = {"key": by_key, "partition": fields["partition"]}.get(self._order or "", fields["id"])
-        previous, self._last_of_key[key] = self._last_of_key.get(key), task
         try:
-            if previous:
-                await asyncio.wait([previous])
+            while (previous := self._task_of_key.setdefault(key, task)) is not task:
+                await asyncio.wait([previous], timeout=self._timeout)
+                if not previous.done():
+                    return self._time_out(lease, "an earlier handler of the same key")
             await self._handle(fields, lease)
-            if not lease.has_ended and not task.cancelling():
+            # The ticker shows whether the worker is cancelled. This task does not, because a TaskGroup in the handler
+            # can leave it marked as cancelling before Python 3.13.
+            if not lease.has_ended and not self._ticker.cancelling():
                 self._leases.acknowledge(lease)
         except (Exception, SystemExit, asyncio.CancelledError) as error:
-            if task.cancelling():
+            if self._ticker.cancelling() or (lease.has_ended and task.cancelling()):
                 raise asyncio.CancelledError from error
             self._leases.fail(lease, error)
         finally:
-            if self._last_of_key.get(key) is task:
-                del self._last_of_key[key]
+            if self._task_of_key.get(key) is task:
+                del self._task_of_key[key]
+            self._hung.discard(lease)
             self._unhandled -= 1
             self._progress.set()
         if not self._unhandled:
@@ -165,20 +180,29 @@ class Worker:
             # Messages wait in the pool's queue, so that a thread need not wake the event loop to get its next one.
             return await self._threads.run(lambda: self._handle_in_thread(message, lease))
         async with self._slots:
+            if lease.needs_confirmation():
+                await self._leases.extend(lease)
+            if lease.has_ended:
+                return
             with self._timed(lease, asyncio.current_task()):
-                if not lease.has_ended and inspect.isawaitable(result := self._handler(message)):
+                if inspect.isawaitable(result := self._handler(message)):
                     await result
 
     def _handle_in_thread(self, message: Message, lease: Lease) -> None:
+        if lease.needs_confirmation():
+            asyncio.run_coroutine_threadsafe(self._leases.extend(lease), self._ticker.get_loop()).result()
+        if lease.has_ended:
+            return
         try:
             with self._timed(lease, None):
-                if not lease.has_ended and inspect.isawaitable(self._handler(message)):
+                if inspect.isawaitable(self._handler(message)):
                     raise invalid("an async handler needs AsyncClient")
         except (StopIteration, KeyboardInterrupt) as error:  # These have a meaning of their own in asyncio.
             raise RuntimeError(f"the handler raised {type(error).__name__}") from error
 
     @contextmanager
     def _timed(self, lease: Lease, task: asyncio.Task[Any] | None) -> Iterator[None]:
+        lease.has_started = True
         started, _ = self._running[lease] = (monotonic(), task)
         try:
             yield
