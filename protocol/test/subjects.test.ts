@@ -15,6 +15,7 @@ import {
   validTopicName,
   verbTable,
 } from '../src/index.ts'
+import { groupToken } from '../src/kafka-names.ts'
 import * as limits from '../src/limits.ts'
 import { tableRows } from './table.ts'
 
@@ -92,11 +93,14 @@ describe('API subjects', () => {
         const parsed = parseApiSubject(`$Q.1.${verb}${rest}`)
         if (parsed === undefined) return
         const lease = parsed.lease === undefined ? '' : `.${parsed.lease}`
-        expect(apiSubject(parsed.verb, parsed.topic, parsed.group) + lease).toBe(
-          `$Q.1.${verb}${rest}`,
-        )
+        const written = apiSubject(parsed.verb, parsed.topic, parsed.group) + lease
+        // A group's token that is not properly encoded is taken literally, and is encoded when it is written.
+        const { group } = parsed
+        const literal =
+          group && written.replace(`${verb}.${groupToken(group)}`, () => `${verb}.${group}`)
+        expect([written, literal]).toContain(`$Q.1.${verb}${rest}`)
       }),
-      { numRuns: 200 },
+      { numRuns: 2000 },
     )
   })
 })

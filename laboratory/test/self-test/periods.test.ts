@@ -58,6 +58,7 @@ const periods: Readonly<Record<string, 'calendar' | 'timers' | 'option'>> = {
   'node/src/storage/folder/options.ts scrubCycleMs': 'option',
   'node/src/storage/scrubber.ts startPauseMs': 'timers',
   'protocol/src/certificate-life.ts warnAheadMaxMs': 'calendar',
+  'protocol/src/held-limits.ts pausedDueMs': 'calendar',
   'protocol/src/held-limits.ts timeoutMs': 'calendar',
 }
 
