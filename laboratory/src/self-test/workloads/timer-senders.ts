@@ -54,6 +54,7 @@ const namesInUse = 4
 const callsPerName = 2
 const raceMs = 10
 const workMsMax = 400
+const finalCallMs = 10_000
 const joinAgainMs = 500
 const unexpected = /_INTERNAL|_INVALID_REQUEST|_CORRUPT/
 const encoder = new TextEncoder()
@@ -144,12 +145,15 @@ export class TimerSender {
     else this.operate(way < 5 ? 'schedule-pause' : 'schedule-resume', schedule)
   }
 
-  /** Makes the call once. It names the record by its `id` if that is given. */
+  /** Makes the call once. At the end of a run it names the record by its `id`, and has time to try several nodes. */
   operate(action: OperatorCall['action'], name: string, id?: string): void {
     const ended = this.#history.operate(action, name)
     const end = this.#begin(action, name)
     const body = id === undefined ? { timer: name } : { id }
-    const options = { deadlineMs: this.#plan.timeoutMs, repeatable: false }
+    const options = {
+      deadlineMs: id === undefined ? this.#plan.timeoutMs : finalCallMs,
+      repeatable: false,
+    }
     this.#core.call(apiSubject(action, timerTopicName), body, options, (error, reply) => {
       const outcome = error ? this.#outcomeOf(error) : (reply as { found: boolean }).found
       ended(outcome)

@@ -169,6 +169,7 @@ export class TimerTraffic {
       const { name, delayMs = 0 } = timers.history.settingOf(mark)!
       // A far timer is fired, which shows that its record has survived retention.
       if (delayMs >= farDelayMs && dueMs > askedMs + farDelayMs / 2) {
+        if (!timers.canFire) return []
         sender!.operate('fire', name, id)
         return [`${mark} cannot be fired`]
       }

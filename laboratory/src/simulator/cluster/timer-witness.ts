@@ -8,7 +8,7 @@ import { changesOf } from '@quorate/node/partition/parts/change-codec'
 import { batchesOf } from '@quorate/node/storage/log/compound-entry'
 import { EntryType, type LogEntry } from '@quorate/node/storage/log/log-entry'
 import { decodeBatch } from '@quorate/protocol'
-import { timersLevel } from '@quorate/protocol/private'
+import { timerControlLevel, timersLevel } from '@quorate/protocol/private'
 import { type Setting, TimerHistory } from '../checkers/timer-history.ts'
 import { valueMark } from '../history/values.ts'
 import type { SimulatedCluster } from './cluster.ts'
@@ -41,6 +41,11 @@ export class TimerWitness {
   get haveLevel(): boolean {
     const level = this.#cluster.plan.combined?.upgradeAtMs ? heldLevel : timersLevel
     return [...this.#nodes.values()].every(({ cluster }) => cluster.level.has(level))
+  }
+
+  /** Whether timers can be fired. An upgrade cannot reach that feature level while a node stays cut off. */
+  get canFire(): boolean {
+    return [...this.#nodes.values()].some(({ cluster }) => cluster.level.has(timerControlLevel))
   }
 
   /** Returns the observer of one node process. It passes the entries of all other topics on to `other`. */
