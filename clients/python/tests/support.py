@@ -88,6 +88,6 @@ class Forwarder(BaseHTTPRequestHandler):
     do_GET = do_POST = do_PUT = serve
 
 
-def refusal(status, code):
-    error = {"code": code, "message": "refused", "retriable": False, "outcome": "not-applied"}
+def refusal(status, code, message="refused"):
+    error = {"code": code, "message": message, "retriable": False, "outcome": "not-applied"}
     return lambda _: (status, {"error": error})

@@ -10,7 +10,7 @@ from importlib.resources import files
 from pathlib import Path
 
 import pytest
-from support import NODES, TLS, WAIT_SECONDS, stored
+from support import NODES, TLS, WAIT_SECONDS, refusal, stored
 
 from quorate import AsyncClient, Client, QuorateError
 
@@ -27,6 +27,7 @@ def assert_refused(cause, servers=None, **options):
             call(client)
         assert raised.value.outcome == "not-applied"
         assert "hunter2" not in str(raised.value)
+        assert raised.value.message.count("check ") <= 1
 
 
 @pytest.mark.parametrize(
@@ -78,6 +79,12 @@ def test_unusable_credentials_or_missing_right(tmp_path, content, cause):
     if content:
         (tmp_path / "login.json").write_text(content)
     assert_refused(cause, credentials=tmp_path / "login.json")
+
+
+def test_missing_credentials_are_named_once(proxy):
+    assert_refused(f"each of {', '.join(NODES)} has a certificate [^;]*; no credentials were given[^;]*$")
+    proxy.rules["/records"] = proxy.rules["/secret"] = refusal(401, "QUORATE_AUTHENTICATION")
+    assert_refused("needs a login; no credentials were given", proxy.url)
 
 
 def test_rotated_credentials_need_no_restart(tmp_path, topic):

@@ -259,6 +259,16 @@ def test_async_handler_is_cancelled_at_its_timeout(topic):
     assert "QUORATE_HANDLER_TIMEOUT" in dead_letters(topic)["k"]["error"]
 
 
+def test_log_blames_only_the_node_of_the_lease(proxy, topic, caplog):
+    cause = "node n1, which holds the lease, does not answer; it will be delivered again"
+    code = "QUORATE_CONNECTION_FAILED"
+    proxy.rules["/ack"] = refusal(503, code, f"no connection to the cluster could be made: {cause}")
+    with Client(proxy.url) as client, working(client, topic, print):
+        sent = client.send(topic, 1)
+        until(lambda: "could not ack" in caplog.text)
+    assert f"could not ack {sent.id}: {code}: {cause}" in caplog.messages
+
+
 def test_synchronous_client_refuses_an_async_handler(client):
     with pytest.raises(QuorateError, match="needs AsyncClient"):
         client.consume("app-a", asyncio.sleep, group="app-a")

@@ -106,7 +106,8 @@ class Leases:
             await self._nodes.call(f"POST /leases/{lease.name}/{action}", body)
         except QuorateError as error:
             if action != "extend" or not lease.has_ended:
-                log.warning("could not %s %s, so it may be delivered again: %s", action, lease.message_id, error)
+                consequence = "" if "delivered again" in error.message else ", so it may be delivered again"
+                log.warning("could not %s %s%s: %s", action, lease.message_id, consequence, error)
             if error.code == "QUORATE_LEASE_LOST" or not lease.has_started:
                 lease.has_ended = True
                 self.held.discard(lease)

@@ -19,6 +19,7 @@ from ._errors import QuorateError, invalid
 ANSWER_SECONDS = 6.0
 # A node closes an idle connection after 10 seconds. A request that is sent just then would have an unknown outcome.
 IDLE_SECONDS = 5.0
+NO_CREDENTIALS = "no credentials were given, so pass a credentials file as credentials or in QUORATE_CREDENTIALS"
 
 
 @dataclass
@@ -72,7 +73,7 @@ class Nodes:
                 pause = min(0.05 * (tries // len(self._nodes)), 1)
                 is_last = tries >= len(self._nodes) and (deadline is None or not self.was_reached)
                 if is_last or (is_unknown and not repeatable) or monotonic() + pause >= (deadline or math.inf):
-                    error.message = "; ".join(dict.fromkeys(problems.values()))
+                    error.message = _summarize(problems)
                     raise
             await asyncio.sleep(pause)
 
@@ -107,7 +108,7 @@ class Nodes:
         except (aiohttp.ClientError, OSError) as error:
             # The cause is dropped, because some errors of aiohttp contain the request's credentials.
             was_sent = not isinstance(error, aiohttp.ClientConnectorError)
-            raise _failed(node, _explain(error), is_change and was_sent) from None
+            raise _failed(node, _explain(error, bool(self._credentials)), is_change and was_sent) from None
         try:
             if response.status == 200:
                 return data if response.content_type == "application/octet-stream" else json.loads(data)
@@ -119,8 +120,12 @@ class Nodes:
                 node, f"answered with status {response.status}, but not as a quorate node", is_change
             ) from None
         self.was_reached = True
-        if response.status == 401:
-            refusal.message += f"; check {self._credentials or 'that credentials or QUORATE_CREDENTIALS names a file'}"
+        # A node uses this prefix when it cannot reach another node, although this client has reached the cluster.
+        refusal.message = refusal.message.removeprefix("no connection to the cluster could be made: ")
+        if response.status == 401 and self._credentials:
+            refusal.message += f" (the credentials file is {self._credentials})"
+        elif response.status == 401:
+            refusal.message = f"the cluster needs a login; {NO_CREDENTIALS}"
         raise refusal
 
 
@@ -138,12 +143,21 @@ def _failed(node: Node, problem: str, is_unknown: bool) -> QuorateError:
     )
 
 
-def _explain(error: Exception) -> str:
+def _summarize(problems: dict[str, str]) -> str:
+    """Joins the error messages of the nodes, which are given by URL. A cause that all nodes share is named once."""
+    messages = dict.fromkeys(problems.values())
+    causes = {message.removeprefix(url) for url, message in problems.items()}
+    if len(messages) > 1 and len(causes) == 1:
+        return f"each of {', '.join(problems)}{causes.pop()}"
+    return "; ".join(messages)
+
+
+def _explain(error: Exception, has_credentials: bool) -> str:
     match error:
         case aiohttp.ClientConnectorCertificateError():
-            return (
-                f"has a certificate that is not trusted ({error.certificate_error}); check ca in the credentials file"
-            )
+            reason = getattr(error.certificate_error, "verify_message", error.certificate_error)
+            remedy = "check ca in the credentials file" if has_credentials else NO_CREDENTIALS
+            return f"has a certificate that is not trusted ({reason}); {remedy}"
         case aiohttp.ClientSSLError():
             return f"does not speak HTTPS, so it is a NATS port or a node without TLS; {USE_HTTP}"
         case aiohttp.ClientConnectorError(os_error=ConnectionRefusedError()):
