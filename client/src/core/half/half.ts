@@ -206,7 +206,8 @@ export class Half {
    */
   #refusal(result: Verdict | QuorateError): QuorateError | undefined {
     const outcome = 'not-applied'
-    if (typeof result === 'object') return new QuorateError(result.code, result.detail, { outcome })
+    if (typeof result === 'object')
+      return new QuorateError(result.code, explained(result), { outcome })
     if (this.#sender.isDestroyed) return new QuorateError('QUORATE_CLOSED', 'producer', { outcome })
     if (result === 'open' || isCommitted(result)) return undefined
     const { clock, host } = this.#sender
@@ -309,4 +310,10 @@ type Results = (Verdict | QuorateError)[]
 
 function isCommitted(verdict: Verdict): boolean {
   return verdict === 'committed' || verdict === 'releasing'
+}
+
+/** Returns the detail of a failed hold. The sender retries while there is no leader, so that error means a timeout. */
+function explained({ code, detail }: QuorateError): string | undefined {
+  if (code !== 'QUORATE_NOT_LEADER' && code !== 'QUORATE_NO_LEADER') return detail
+  return `${detail}; no leader was found before the deadline, so check with \`quorate cluster status\` that a majority of the partition's replicas are up`
 }

@@ -458,3 +458,17 @@ test('a check completes the cancellation of a process that was killed after COMM
   client.producer({ store })
   expect([await delivered(), await client.admin.listDelayed(orders)]).toEqual([[], []])
 })
+
+test('runOnce without a quorum says that it found no leader, and what to check', async () => {
+  await using cluster = await testCluster({ nodes: 3, seed: 1 })
+  const client = await cluster.connect()
+  await client.admin.createTopic(orders, { partitions: 1 })
+  const producer = client.producer({ store: sqliteStore(new DatabaseSync(':memory:')) })
+  const place = (key: string) => producer.runOnce({ ...call, key }, (send) => send(orders, key))
+  await place('before')
+  const leader = await cluster.leader(orders)
+  for (const node of ['n1', 'n2', 'n3']) if (node !== leader) await cluster.crash(node)
+  await expect(place('during')).rejects.toThrow(
+    /orders\/0; no leader was found before the deadline.*quorate cluster status/,
+  )
+})
