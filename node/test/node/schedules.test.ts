@@ -50,7 +50,11 @@ test('a clock that was a day ahead leaves skips in the log and the metric, and a
   client.create('jobs')
   const definition = { 'q-every': '1h', 'q-ttl': '2h' }
   const first = set(client, 'old', definition)
-  expect(verdict().verdict).toBe('scheduled-only')
+  expect(verdict()).toMatchObject({
+    verdict: 'scheduled-only',
+    cause: '1 delayed record or schedule is waiting',
+    advice: expect.stringMatching(/^nothing to do, unless .* paused .*`quorate schedule ls jobs`/),
+  })
   host!.jumpWall(dayMs)
   // This change arrives before the leader has noticed the overdue ticks, so the node must repeat its write.
   const { id } = set(client, 'new', definition)

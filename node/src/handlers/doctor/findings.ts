@@ -272,11 +272,11 @@ function compactionStopped({ topic, obstacle }: Facts): Finding | undefined {
   })
 }
 
-function delayedOnly({ delayed }: Facts): Finding | undefined {
+function delayedOnly({ topic, delayed }: Facts): Finding | undefined {
   if (delayed === 0) return undefined
   return finding('scheduled-only', {
-    cause: `${counted(delayed, 'delayed record')} ${delayed === 1 ? 'is' : 'are'} not due yet`,
-    advice: 'nothing to do: delayed records are delivered when they are due',
+    cause: `${counted(delayed, 'delayed record')} or ${delayed === 1 ? 'schedule is' : 'schedules are'} waiting`,
+    advice: `nothing to do, unless a schedule is paused by mistake; ${inline(command('schedule ls', topic.name))} shows which schedules are paused`,
   })
 }
 

@@ -128,8 +128,8 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
   ),
   'scheduled-only': row(
     'D15',
-    'Records are waiting only for their delay or for a retry.',
-    'Delays need no action. For retries, check the error.',
+    'Records are waiting only for their delay, their schedule or a retry.',
+    'Delays need no action, but a paused schedule waits until you resume it. For retries, check the error.',
   ),
   healthy: row(
     'D00',
