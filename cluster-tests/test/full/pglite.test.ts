@@ -112,6 +112,24 @@ describe('PGlite in a test cluster', needs('pglite'), () => {
     expect(results[1]).toEqual(results[0])
   })
 
+  test.each(['once', 'quorate_store.once'])(
+    "the manual's reset forgets the work in the table %s",
+    async (table) => {
+      for (const run of [1, 2]) {
+        await using c = await testCluster({ seed: 1, nodes: 1 })
+        const { client, pool, billed } = await setUp(c)
+        await pool.query('create schema if not exists quorate_store')
+        const store = postgresStore(pool, { table })
+        await client.consume(orders, { group: 'billing', store }, async ({ value }, tx) => {
+          await tx.query(insert, [value])
+        })
+        await client.producer().send(orders, 'a')
+        await c.advance('2s')
+        expect(await billed(), `run ${run}`).toEqual(['a'])
+      }
+    },
+  )
+
   test('a handler without a store is caught billing twice', async () => {
     const options = { seed: 1, runs: 1, nodes: 1, shrinkFor: 1 } as const
     await expect(runChaos('shop', shopScenario(false), options)).rejects.toThrow(
