@@ -19,6 +19,11 @@ import { checkLostEntries, isNamed, isRetained } from './lost-entries.ts'
 /** The time limits of the checks. A cluster that exceeds one has a liveness bug. */
 export const settleMs = 30_000
 const serveMs = 60_000
+/**
+ * The shortest interval between the sends of `serve`. A send that times out is still stored and consumed, so more
+ * frequent ones can keep a slow log too busy to acknowledge any of them in time.
+ */
+const probeEveryMs = 1_500
 const readMs = 120_000
 const equalMs = 60_000
 const healthyMs = 120_000
@@ -75,6 +80,8 @@ export class FinalChecks {
         if (outcome !== 'acked') this.stopped.add(partition)
       }
       if (this.stopped.size === 0) return true
+      if (deliveryTimeoutMs < probeEveryMs)
+        this.#cluster.waitUntil(() => false, probeEveryMs - deliveryTimeoutMs)
     }
     return false
   }
