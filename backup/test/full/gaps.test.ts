@@ -74,6 +74,10 @@ describe('a reader', () => {
     expect([await scene.read(), await offsetAt(time)]).toEqual(['abcde', d])
     expect(await scene.read({}, topics<string>('*'))).toBe('abcde')
     expect([browse(scene, {}), browse(scene, { order: 'newest' })]).toEqual(['abcde', 'edcba'])
+    expect([
+      browse(scene, { contains: 'e' }),
+      browse(scene, { contains: 'a', order: 'newest' }),
+    ]).toEqual(['e', 'a'])
     expect(browse(scene, { partition: 0, offset: 2 })).toBe('cde')
     expect(browse(scene, { partition: 0, offset: 2, order: 'newest' })).toBe('ba')
     expect(browse(scene, { partition: 0, offset: 3 })).toContain(`continues at offset ${c}`)

@@ -396,6 +396,10 @@ export const expensiveRequests: Readonly<
     overHttp(20, 'GET topics/heavy/records?key=absent&from=earliest'),
     '200',
   ],
+  'searches for text in those records': [
+    overHttp(10, 'GET topics/heavy/records?contains=h&order=newest&maxValueBytes=0'),
+    '200',
+  ],
   'headers that a filter examines': [
     examined(64, { filter: { h: 'x' } }, 'receive', { waitMs: 1500 }),
     '200',

@@ -48,6 +48,7 @@ test('every kind of read skips the removed records', () => {
   expect(rig.browse({ order: 'newest' })).toEqual(offsets.toReversed())
   expect(rig.browse({ order: 'newest', partition: 0, offset: 20 })).toEqual([1])
   expect(rig.browse({ key: 'late' })).toEqual([32])
+  expect([rig.browse({ contains: 'b' }), rig.browse({ contains: 'gone' })]).toEqual([[32], []])
   const traced = client.call('trace', 'table', { partition: 0, offset: 1 })
   const timeMs = traced.storedTimestampMs + 1
   expect(client.call('offsets', 'table', { partition: 0, at: { timeMs } }).offset).toBe(32)
