@@ -59,6 +59,7 @@ jobs:
       - run: npm ci
       - run: .ci/install kafka
       - run: .ci/install ruff
+      - run: .ci/install python
       - run: .ci/lint
       # The tests of full disks mount a small file system, which needs root.
       - name: Run the full tier as root
