@@ -40,6 +40,8 @@ interface Turn {
   readonly dueMs: number
   readonly nowMs: number
   readonly isPaused: boolean
+  /** The due time that this turn has last logged. It is undefined before its first change. */
+  nextMs?: number
   readonly searches: Searches<DueTicks>
   /** The result of the searches. Each tick is removed from it when it is written. */
   due?: DueTicks
@@ -179,6 +181,7 @@ export class Ticks {
     const nextMs = due.ticks[0] ?? due.nextMs
     draft.reserve(bytes.byteLength)
     draft.add({ kind: 'tick', number, throughMs, nextMs, batch: changeBatch(bytes) })
+    loaded.turn.nextMs = nextMs
     proposal.index = draft.index
     proposal.steps += 1
     proposal.byteLength += bytes.byteLength
@@ -219,6 +222,7 @@ export class Ticks {
     const nextMs = ticks[0] ?? laterMs
     draft.reserve(0)
     draft.add({ kind: 'skip', number, throughMs: Math.min(turn.nowMs, nextMs - 1), nextMs })
+    turn.nextMs = nextMs
     proposal.index = draft.index
     proposal.steps += 1
     proposal.skips.push({
@@ -231,11 +235,11 @@ export class Ticks {
   }
 }
 
-/** Returns whether the schedule has been paused, resumed or fired since the turn began. The turn must be unfinished. */
-function isOutdated({ due, dueMs, isPaused }: Turn, number: number, draft: CompoundDraft): boolean {
+/** Returns whether the schedule has been paused, resumed or fired since the turn began. */
+function isOutdated(turn: Turn, number: number, draft: CompoundDraft): boolean {
   return (
-    draft.part(delays).get(number)?.dueMs !== (due?.ticks[0] ?? dueMs) ||
-    draft.part(schedules).isPaused(number) !== isPaused
+    draft.part(delays).get(number)?.dueMs !== (turn.nextMs ?? turn.dueMs) ||
+    draft.part(schedules).isPaused(number) !== turn.isPaused
   )
 }
 
