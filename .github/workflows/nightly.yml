@@ -27,6 +27,7 @@ jobs:
           cache: npm
       # A test that lacks a program is skipped, which fails a run in CI.
       - run: .ci/install helm
+      - run: .ci/install pglite
       - run: sudo .ci/install prometheus
       - run: npm ci
       - name: Run the property tests with PROPERTY_SEED=${{ env.PROPERTY_SEED }}
