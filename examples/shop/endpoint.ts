@@ -37,12 +37,12 @@ function pay(customer: string, id: string): Promise<Order | undefined> {
     const update = `update shop_orders set status = 'paid'
       where id = $1 and customer = $2 and status = 'placed' returning *`
     const [paid] = await query<Order>(tx, update, [id, customer])
-    if (paid) {
-      send(orders, paid)
-      cancelTimer(send, timeouts, { timer: id })
-    }
+    if (paid) send(orders, paid)
     const select = 'select * from shop_orders where id = $1 and customer = $2'
-    return paid ?? (await query<Order>(tx, select, [id, customer]))[0]
+    const order = paid ?? (await query<Order>(tx, select, [id, customer]))[0]
+    // A repeated call cancels too, because the commit of a process that has died reaches the cluster only seconds later.
+    if (order) cancelTimer(send, timeouts, { timer: id })
+    return order
   })
 }
 
