@@ -118,7 +118,10 @@ function readHeader(file: DiskFile, number: number, identity: WalIdentity): Foun
     const salt = statedSalt(blocks.subarray(blockBytes))
     const sizeBytes = Math.floor(file.sizeSync() / blockBytes) * blockBytes
     const first = readDirectory(file, number, sizeBytes, salt, blockBytes)
-    const isKnown = typeof first === 'object' || (isFirstThere && isUnused(blocks, number))
+    // `blocks` may come from a misdirected read, so the file counts as unused only if the second read agrees. With a
+    // wrong salt, all its batches would be dropped as one torn write.
+    const isEmpty = first === 'none' && isFirstThere && isUnused(blocks, number)
+    const isKnown = typeof first === 'object' || isEmpty
     return isKnown ? { sizeBytes, salt, isHeaderRead: false } : 'its header is not readable'
   }
   const { clusterId, incarnation } = identity
