@@ -28,7 +28,6 @@ const slowFiles: readonly string[] = [
   'cluster-tests/test/full/process/backups-page.test.ts',
   'cluster-tests/test/full/process/damage.test.ts',
   'cluster-tests/test/full/process/power-cut.test.ts',
-  'cluster-tests/test/full/process/doctor.test.ts',
   'cluster-tests/test/full/process/shop.test.ts',
   'cluster-tests/test/full/process/frameworks.test.ts',
   'cluster-tests/test/full/process/kafka-clients.test.ts',

@@ -1,5 +1,5 @@
-// What `npm run chaos -- doctor` holds that does not depend on a quiet machine: each cause is found, and its
-// command works as it is printed.
+// Checks that doctor finds each cause of a backlog, and that its commands work as printed. This test runs alone,
+// because it needs both cores for up to 18 processes, and a printed command times out after 10 seconds.
 import type { Client, Diagnosis } from '@quorate/client'
 import { type PlannedCluster, waitUntil } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
