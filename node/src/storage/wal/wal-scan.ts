@@ -64,7 +64,7 @@ export function scanWalFileSync(
   if (!disk.existsSync(path)) return lost('the file is missing')
   const file = openOrUndefined(disk, path, mode)
   if (file === undefined) return lost('it cannot be opened')
-  const header = readHeader(file, number, identity)
+  const header = readConfirmed(() => readHeader(file, number, identity))
   if (typeof header === 'string') {
     file.close()
     return lost(header)
@@ -77,6 +77,15 @@ export function scanWalFileSync(
   const isCut = isHeaderRead ? size < sizeBytes : isBeyond
   const cutAt = isCut ? Math.min(size, sizeBytes) : undefined
   return { number, path, file, sizeBytes, salt, cutAt, isHeaderRead, ...found }
+}
+
+/**
+ * Repeats a read once if it returns the reason for a failure. A device can return wrong bytes from an intact file, and
+ * an acknowledged last batch would then be dropped as a torn write.
+ */
+function readConfirmed<Result extends object | string>(read: () => Result): Result {
+  const result = read()
+  return typeof result === 'string' ? read() : result
 }
 
 function openOrUndefined(disk: Disk, path: string, mode: 'read' | 'write'): DiskFile | undefined {
@@ -153,7 +162,7 @@ function scanBatches(
    */
   let isAstray = false
   while (position < sizeBytes) {
-    const directory = readDirectory(file, number, sizeBytes, salt, position)
+    const directory = readConfirmed(() => readDirectory(file, number, sizeBytes, salt, position))
     if (typeof directory === 'object') {
       batches.push({ directory, position })
       position += isAstray ? directory.directoryBytes : directory.sizeBytes
