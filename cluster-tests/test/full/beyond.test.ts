@@ -66,7 +66,8 @@ describe('of an entry that no disk holds any more', () => {
   })
   const attempts = [{ entry, readings: [reading(38, 39), reading()] }]
   const hurt = new Set([0])
-  const outcome = { attempts, stopped: new Set([0]), hurt, only: true, events: [named] }
+  const outcome = { attempts, stopped: hurt, leaderless: hurt, hurt, only: true, events: [named] }
+  const twoLost = [...attempts, { entry: { ...entry, index: 9, baseOffset: 80 }, readings: [] }]
 
   test('a name and the records before it are right', () => {
     expect(checkLostEntries(outcome)).toEqual([])
@@ -76,7 +77,12 @@ describe('of an entry that no disk holds any more', () => {
     expect(checkLostEntries({ ...outcome, attempts: [] })).toEqual([])
   })
 
+  test('it need not be reported if a reported loss has left its partition without a leader', () => {
+    expect(checkLostEntries({ ...outcome, attempts: twoLost })).toEqual([])
+  })
+
   test.each([
+    ['no node reports', { attempts: twoLost, leaderless: new Set([1]) }],
     ['r was given 40', { attempts: [{ entry, readings: [reading(40)] }] }],
     ['r was given 41', { attempts: [{ entry, readings: [reading(38, 39, 41)] }] }],
     ['no node reports', { events: [] }],

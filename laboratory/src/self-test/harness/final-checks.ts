@@ -108,7 +108,11 @@ export class FinalChecks {
     const { damageEvents: events } = this.#cluster
     const hurt = new Set([...this.#damages.lost, ...bare].map(({ partition }) => partition))
     const stopped = this.stopped
-    this.#violations.push(...checkLostEntries({ attempts, stopped, hurt, only, events }))
+    const areNamed = lost.every((entry) => isNamed(entry, events))
+    const leaderless = new Set(areNamed ? [] : this.#findLeaderless())
+    this.#violations.push(
+      ...checkLostEntries({ attempts, stopped, leaderless, hurt, only, events }),
+    )
     for (const { partition } of lost) this.#lost.add(partition)
     for (const each of bare) if (isNamed(each, events)) this.#lost.add(each.partition)
     return true
@@ -261,6 +265,20 @@ export class FinalChecks {
       replicas: plan.workload.replicas,
     })
     this.#violations.push(...survived)
+  }
+
+  /** Returns the partitions in which every replica answers that it is not the leader. */
+  #findLeaderless(): number[] {
+    let states: TopicDescription['partitionStates'] | undefined
+    this.#topic.ask((description) => {
+      states = description?.partitionStates ?? []
+    })
+    this.#cluster.waitUntil(() => states !== undefined, settleMs)
+    return (states ?? [])
+      .filter(({ replicas }) =>
+        replicas.every((each) => 'commitIndex' in each && each.role !== 'leader'),
+      )
+      .map(({ partition }) => partition)
   }
 
   /** Reports what is unfinished after a wait, unless another violation ended the wait before its time limit. */

@@ -1,6 +1,7 @@
 // Checks what must hold when a committed entry is lost on every disk before retention removes it:
 // - Its partition stops or refuses the range, so no reader receives or skips the entry's offset.
-// - Some node reports a file and a range of indexes that contains the entry.
+// - Some node reports a file and a range of indexes that contains the entry. Nodes find damage by reading, so this is
+//   not demanded if the partition has no leader to read from, and another of its lost entries is reported.
 // - Partitions that lost nothing keep working. This is checked only if `spoil-all` and `spoil-majority` were
 //   the only damage.
 // final-checks.ts calls these pure functions.
@@ -16,6 +17,8 @@ export interface LossOutcome {
   readonly attempts: readonly { readonly entry: LostEntry; readonly readings: readonly Reading[] }[]
   /** The partitions that accepted no write after healing. */
   readonly stopped: ReadonlySet<number>
+  /** The partitions that have no leader after the attempts. */
+  readonly leaderless: ReadonlySet<number>
   /**
    * The partitions in which every copy of some entry was lost, whether together or one after another. A
    * partition is included even if retention has since deleted that entry.
@@ -34,12 +37,16 @@ export function isRetained(
   return baseOffset >= (starts.get(partition) ?? 0)
 }
 
-export function checkLostEntries({ attempts, stopped, hurt, only, events }: LossOutcome): string[] {
+export function checkLostEntries(outcome: LossOutcome): string[] {
+  const { attempts, stopped, leaderless, hurt, only, events } = outcome
+  const isStoppedByReportedLoss = (partition: number): boolean =>
+    leaderless.has(partition) &&
+    attempts.some(({ entry }) => entry.partition === partition && isNamed(entry, events))
   const violations: string[] = []
   for (const { entry, readings } of attempts) {
     const { group: shard, index, baseOffset } = entry
     const what = `entry ${index} of ${shard} (offset ${baseOffset}) is lost, and`
-    if (!isNamed(entry, events)) {
+    if (!isNamed(entry, events) && !isStoppedByReportedLoss(entry.partition)) {
       violations.push(`${what} no node reports the file and range that held it`)
     }
     for (const { reader, records } of readings) {
