@@ -25,6 +25,21 @@ export const heldLimitTable = {
     error: 'QUORATE_HELD_FULL',
     about: 'Named timers and schedules in one partition. They also count as delayed records.',
   },
+  // This limit is small because each of these changes searches all due times of the partition.
+  reschedulesMax: {
+    value: 64,
+    unit: 'count',
+    error: 'QUORATE_OVERLOADED',
+    about: 'Timers that one partition is firing, pausing or resuming at the same time.',
+  },
+  exemptCancellationsMax: {
+    value: 1024,
+    unit: 'count',
+    error: 'QUORATE_HELD_FULL',
+    about:
+      'A full partition still accepts the cancellation of a timer in a transaction, as long as its ' +
+      'open transactions hold fewer delayed records and cancellations than this.',
+  },
   openTransactionsMax: {
     value: 100_000,
     unit: 'count',

@@ -3,6 +3,7 @@
 // due goes to ticks.ts instead, and returns with the time of its next tick.
 
 import type { TransactResult } from '@quorate/protocol'
+import { limits } from '../../limits/limits.ts'
 import { required } from '../../observe/invariants.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import type { LeaderContext } from '../leader/leader-service.ts'
@@ -27,8 +28,6 @@ const doubtedMs = 250
  * scattered, so that each round has to read the whole log.
  */
 const backlogBatches = 32 * roundBatches
-/** How many changes of due times may be uncommitted. The number is small because each of them searches the heap. */
-const rescheduledMax = 64
 
 export class DueRecords {
   readonly #leadership: LeaderContext
@@ -69,8 +68,8 @@ export class DueRecords {
   }
 
   reschedule(operation: Reschedule, draft: CompoundDraft): TransactResult {
-    if (this.#rescheduled.length >= rescheduledMax) {
-      const detail = `a partition fires, pauses or resumes at most ${rescheduledMax} timers at a time`
+    if (this.#rescheduled.length >= limits.reschedulesMax) {
+      const detail = `a partition fires, pauses or resumes at most ${limits.reschedulesMax} timers at a time`
       return { error: 'QUORATE_OVERLOADED', detail }
     }
     return judgeReschedule(operation, draft, this.#leadership, (number, dueMs) => {

@@ -23,11 +23,8 @@ import { freeName, nameDelayed } from './timer-rules.ts'
  */
 export const clockErrorMs = 1000
 
-/** While transactions hold fewer delayed records than this, a cancellation may exceed the partition's limits. */
-const exemptCancellationsMax = 1024
-
 export function hasRoomToCancel(draft: CompoundDraft): boolean {
-  return draft.part(heldDelays).size < exemptCancellationsMax
+  return draft.part(heldDelays).size < limits.exemptCancellationsMax
 }
 
 /** Returns an error if the due time is further ahead than a delay can be. `nowMs` is cluster time. */
