@@ -250,6 +250,42 @@ test('dead letters move from a log that was stamped a year ahead', async () => {
   expect(await copiesOf(scene)).toHaveLength(1)
 })
 
+/** Returns a scene whose clock was an hour ahead for a moment, so that the next minutes' deadlines count as passed. */
+async function afterWrongClock(): Promise<Scene> {
+  const scene = await sceneOf(1, 1)
+  const { cluster, client } = scene
+  const use = () => client.producer().transaction((send) => send(topic('used'), 1))
+  for (const name of ['used', 'unused']) await client.admin.createTopic(name, { partitions: 1 })
+  await bury(scene, 1)
+  // The partition of `used` then refuses later deadlines than the group's partition does.
+  await cluster.advance('2s')
+  await use()
+  await cluster.crash('n1')
+  await cluster.skewClock('n1', 3_600_000)
+  await cluster.fastForward('40s')
+  await cluster.restart('n1')
+  await bury(scene, 1)
+  await use()
+  await cluster.skewClock('n1', -3_600_000)
+  await cluster.advance('1s')
+  return scene
+}
+
+test('dead letters move after a wrong clock was corrected', async () => {
+  const scene = await afterWrongClock()
+  await bury(scene, 1)
+  await scene.cluster.until(async () => (await copiesOf(scene)).length === 3, { within: '3s' })
+})
+
+test.each(['unused', 'used'])(
+  'records are forwarded to the topic %s after a wrong clock was corrected',
+  async (to) => {
+    const scene = await afterWrongClock()
+    await scene.send(2)
+    expect(await scene.client.admin.forwardGroup('g', { to })).toEqual({ count: 2 })
+  },
+)
+
 test('a large one that waits for its move is listed with its own value when its ttl is over', async () => {
   const isFull = vi.spyOn(DeadLetterIndex.prototype, 'isFull', 'get').mockReturnValue(true)
   onTestFinished(() => isFull.mockRestore())

@@ -21,7 +21,6 @@ import {
   recordByteLength,
   type SettlementResult,
   type TransactResult,
-  transactionId,
 } from '@quorate/protocol'
 import { compactRecord, maxStoredBatchBytes } from '@quorate/protocol/private'
 import type { Respond } from '../../api/request.ts'
@@ -42,7 +41,6 @@ import { BatchReader, type ReadyBatch } from '../leader/log-reads.ts'
 import type { GroupContext, LedPartition } from '../leases/group-context.ts'
 import { sessionEnded } from '../leases/leases.ts'
 import { isLastAttempt } from '../leases/retry.ts'
-import { commits } from '../parts/commits.ts'
 import { cursors } from '../parts/cursors.ts'
 
 /** What a leader needs from its node to move and replay dead letters. */
@@ -66,7 +64,6 @@ interface Turn {
   readonly failures: number
 }
 
-const timeoutMs = 10_000
 /** The shortest pause between two moves of a group, so that dead letters arriving one by one are batched. */
 const pauseMsMin = 10
 const pauseMsMax = 2000
@@ -147,8 +144,7 @@ export class Mover {
         copyBytesMax: this.#node.level.has(kafkaLevel) ? maxStoredBatchBytes : maxLetterBatchBytes,
       }
       readCopies(leadership, source, way, (copies) => {
-        const { nowMs } = leadership.machine.part(commits).passed.at(leadership.clusterTimeMs())
-        const id = transactionId(nowMs + timeoutMs, moves.draw)
+        const id = held.ownIds.next(moves.draw)
         const to = { topicId: target.id, partition: 0 }
         if ('error' in copies) done(copies.error)
         else runMove({ held, writer, others }, { ...copies.value, id, groupId, to }, done)
@@ -287,20 +283,24 @@ function runMove(coordinator: Coordinator, move: Move, done: (error?: QuorateErr
   const { id, to, batch } = move
   const { shard } = held.leadership.host
   const commit = { kind: 'commit', id, settle: () => settle(coordinator, move) } as const
+  const end = (result: TransactResult): void => {
+    if (result === 'aborted') held.ownIds.aborted(id)
+    done(failureOf(result))
+  }
   // A replayed record is already in `$dlq.<group>`, so the transaction involves no other partition.
   if (to.topicId === shard.topicId) {
-    held.transact([{ ...commit, others: [], batch }], ([result]) => done(failureOf(result!)))
+    held.transact([{ ...commit, others: [], batch }], ([result]) => end(result!))
     return
   }
   others.transact(to, [{ kind: 'hold', id, home: shard, part: 0, parts: 1, batch }], ([hold]) => {
     if (hold !== 'open') {
-      done(failureOf(hold!))
+      end(hold!)
       return
     }
     held.transact([{ ...commit, others: [to], batch: emptyChunks }], ([result]) => {
       const isRefused = result === 'aborted' || result === 'lease-lost'
       if (isRefused) others.transact(to, [{ kind: 'drop', id }], () => {})
-      done(failureOf(result!))
+      end(result!)
     })
   })
 }

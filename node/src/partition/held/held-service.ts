@@ -30,6 +30,7 @@ import { withDelayTagged } from './held-delay-rules.ts'
 import { InDoubtResolver } from './in-doubt-resolver.ts'
 import { judgeKafkaHold, judgeKafkaRelease, type OpenKafkaTransaction } from './kafka-rules.ts'
 import type { HeldOperation, LedHolds, NodeHolds, Transacted } from './node-holds.ts'
+import { OwnTransactionIds } from './own-transaction-ids.ts'
 import { ReleaseOrder } from './release-order.ts'
 import { judgeFindTimer } from './timer-rules.ts'
 import { allRefused, batchBytesOf, TransactQueue } from './transact-queue.ts'
@@ -69,6 +70,7 @@ const unknownOptions: HoldRefusal = {
 export class HeldService implements LeaderService, LedHolds {
   readonly leadership: LeaderContext
   readonly carrier: Carrier
+  readonly ownIds: OwnTransactionIds
   readonly #node: NodeHolds
   readonly #cursors: CursorWriter
   readonly #event: TellEvent
@@ -98,6 +100,7 @@ export class HeldService implements LeaderService, LedHolds {
     this.#cursors = cursors
     this.#event = event
     this.carrier = new Carrier(leadership)
+    this.ownIds = new OwnTransactionIds(leadership)
     this.#due = new DueRecords(leadership, node.backlogged, event)
     this.#releases = new CopyQueue(leadership, 'release', roundBatches, limits.fullDiskReleaseBytes)
     // On a full disk, new dead letters may take only half of `fullDiskReleaseBytes`, so that the copies that

@@ -12,6 +12,7 @@ import type {
 import type { ShardId, ShardKey } from '../../storage/log/log-entry.ts'
 import type { LeaderContext } from '../leader/leader-service.ts'
 import type { BatchPlace, Checks, Hold } from '../parts/held-change.ts'
+import type { OwnTransactionIds } from './own-transaction-ids.ts'
 
 /** The state that all partitions of a node share for held records (delayed records and open transactions). */
 export interface NodeHolds {
@@ -75,6 +76,7 @@ export type Transacted = (results: readonly TransactResult[]) => void
 
 export interface LedHolds {
   readonly leadership: LeaderContext
+  readonly ownIds: OwnTransactionIds
   /** Queues the operations. It may be called from outside the partition actor. */
   transact(operations: readonly HeldOperation[], done: Transacted): void
   /** Returns the hold at the end of the log, which includes uncommitted decisions. */

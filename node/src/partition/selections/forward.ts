@@ -19,13 +19,11 @@ import {
   recordByteLength,
   type SettlementResult,
   type TransactResult,
-  transactionId,
 } from '@quorate/protocol'
 import { groupBy, separateHeaders } from '@quorate/protocol/private'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
 import type { LeaderContext } from '../leader/leader-service.ts'
-import { commits } from '../parts/commits.ts'
 import type { ForwardTarget } from './order.ts'
 
 export interface Forward {
@@ -37,7 +35,6 @@ export interface Forward {
   settle(): SettlementResult
 }
 
-const timeoutMs = 10_000
 const withoutProducer = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
 const encoder = new TextEncoder()
 
@@ -80,8 +77,7 @@ export function runForward(
     done(new QuorateError('QUORATE_RECORD_TOO_LARGE', detail))
     return
   }
-  const { nowMs } = leadership.machine.part(commits).passed.at(leadership.clusterTimeMs())
-  const id = transactionId(nowMs + timeoutMs, target.draw)
+  const id = held.ownIds.next(target.draw)
   const shares = sharesOf(forward, home.partition)
   if (shares instanceof QuorateError) {
     done(shares)
@@ -89,6 +85,7 @@ export function runForward(
   }
   const participants = shares.map(({ shard }) => shard)
   const giveUp = (result: TransactResult): void => {
+    if (result === 'aborted') held.ownIds.aborted(id)
     for (const shard of participants) others.transact(shard, [{ kind: 'drop', id }], () => {})
     done(errorOf(result))
   }
