@@ -114,14 +114,15 @@ export class TimerTraffic {
 
   /** Lets a healed cluster finish its timers, and returns all violations. */
   finish(): string[] {
-    const { simulation, plan } = this.#cluster
+    const { simulation, plan, timers } = this.#cluster
     const untilMs = simulation.nowMs + settleMs
+    const healthyMs = timers.trueMs
     let wrong = this.check()
     let open = ['the timers were not checked']
     while (wrong.length === 0 && open.length > 0 && !this.#cluster.violated) {
       if (simulation.nowMs >= untilMs) return open
       this.#pause(pollMs)
-      open = this.#unfinished()
+      open = this.#unfinished(healthyMs)
       wrong = this.check()
     }
     if (wrong.length === 0 && hasOneWrongClock(plan)) wrong = this.#commitAfterCorrection()
@@ -148,8 +149,11 @@ export class TimerTraffic {
     return violations ?? ['a transaction does not end after a clock was corrected']
   }
 
-  /** Lists the pending records, fires the far ones, and describes what the cluster and the clients still have to do. */
-  #unfinished(): string[] {
+  /**
+   * Lists the pending records, fires the far ones, and describes what the cluster and the clients still have to do.
+   * `healthyMs` is a wall-clock time at which the cluster was already healthy.
+   */
+  #unfinished(healthyMs: number): string[] {
     const { timers, plan } = this.#cluster
     const longestMs = plan.timers!.delayMs * (plan.settings.calendarSpeed ?? 1)
     if ([...this.#senders.values()].some(({ open }) => open > 0))
@@ -165,6 +169,8 @@ export class TimerTraffic {
     }))
     answered(pending)
     const [sender] = this.#senders.values()
+    // A leader notices an accelerated wall clock only in its periodic work, so a frequent schedule is nearly always due.
+    const tickedUntilMs = plan.settings.calendarSpeed === undefined ? askedMs : healthyMs
     const late = pending.flatMap(({ id, mark, dueMs, schedule }) => {
       const { name, delayMs = 0 } = timers.history.settingOf(mark)!
       // A far timer is fired, which shows that its record has survived retention.
@@ -175,7 +181,7 @@ export class TimerTraffic {
       }
       // Only a wrong clock can have put a due time further ahead than the longest delay.
       const isFarAhead = !termsOf(plan).hasRightClocks && dueMs > askedMs + longestMs
-      return (schedule ? dueMs > askedMs : isFarAhead) ? [] : [`${mark} does not fire`]
+      return (schedule ? dueMs > tickedUntilMs : isFarAhead) ? [] : [`${mark} does not fire`]
     })
     return [...late, ...missingTimers(timers.history)]
   }
