@@ -37,7 +37,7 @@ const wrongReads = {
 }
 
 test.each(Object.entries(wrongReads))(
-  'if any one read of a start returns %s, the replica keeps its term and the end of its log',
+  'if any one read of a start returns %s, the replica keeps its term and its whole log',
   (_name, spoil) => {
     let wrong = 0
     for (let reads = 1; wrong < reads; wrong += 1) {
@@ -52,6 +52,7 @@ test.each(Object.entries(wrongReads))(
       const { log, hardState } = node.open().storage.shards.get(metadata)!
       expect.soft(hardState.term, place).toBe(10)
       expect.soft(log.lastIndex, place).toBe(10)
+      expect.soft(log.holes(), place).toEqual([])
     }
     expect(wrong).toBeGreaterThan(20)
   },

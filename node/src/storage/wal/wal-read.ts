@@ -21,7 +21,22 @@ export interface KnownBatch {
   readonly payloadBytes: number
 }
 
+/**
+ * Reads a batch's entries. If some are unreadable, it reads them once more, because a device can return wrong bytes from
+ * an intact file. Acknowledged entries of the last batch could otherwise be dropped as a torn write.
+ */
 export function readBatchSync(batch: KnownBatch, evidence: HoleEvidence): WalRecord[] {
+  const first = readOnce(batch, evidence)
+  if (isWhole(first)) return first
+  return readOnce(batch, evidence).map((second, at) => (isWhole([second]) ? second : first[at]!))
+}
+
+/** Returns whether none of the entries is missing. */
+export function isWhole(read: readonly WalRecord[]): boolean {
+  return read.every(({ entries }) => entries.every(({ missing }) => missing !== true))
+}
+
+function readOnce(batch: KnownBatch, evidence: HoleEvidence): WalRecord[] {
   const { file, payloadPosition, payloadBytes } = batch
   const bytes = new Uint8Array(payloadBytes)
   const payload = bytes.subarray(0, readBytesSync(file.file, bytes, payloadPosition))

@@ -18,7 +18,7 @@ import {
   type PreviousBatch,
   RecordKind,
 } from '../log-files/wal-format.ts'
-import { type KnownBatch, lostBatch, readBatchSync } from './wal-read.ts'
+import { isWhole, type KnownBatch, lostBatch, readBatchSync } from './wal-read.ts'
 import type { LostFile, ScannedBatch, ScannedFile, WalRecord } from './wal-scan.ts'
 
 export type WalStep =
@@ -210,10 +210,6 @@ function batchFromCopy(file: FoundFile, previous: PreviousBatch, next: Counting)
     }
   }
   return { kind: 'batch', read: lostBatch(records, loss) }
-}
-
-function isWhole(read: readonly WalRecord[]): boolean {
-  return read.every(({ entries }) => entries.every(({ missing }) => missing !== true))
 }
 
 /**
