@@ -160,3 +160,10 @@ test('a pause that is none is refused where the error is made', () => {
     'the pause given to RetryAfterError is "soon"',
   )
 })
+
+test("an error's first line has its message, even if that begins with an empty line", () => {
+  const error = new Error('\nInvalid `prisma.invoice.create()` invocation:\n\n`cents` is missing')
+  expect(errorText(error).split('\n')[0]).toBe(
+    'Error: Invalid `prisma.invoice.create()` invocation:',
+  )
+})

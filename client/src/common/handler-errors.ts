@@ -131,7 +131,9 @@ function chainOf(thrown: unknown, causes: number): string[] {
   const { name, message, code, status, cause, errors } = thrown as Record<string, unknown>
   const kind = isPlain(name) ? name : `an object with { ${Object.keys(thrown).join(', ')} }`
   const marks = [code, status].filter(isPlain).map((mark) => ` [${mark}]`)
-  const text = `${kind}${marks.join('')}${isPlain(message) ? `: ${message}` : ''}`
+  // Dead letters are grouped by an error's first line, which is empty in Prisma's messages.
+  const detail = isPlain(message) ? `: ${String(message).trimStart()}` : ''
+  const text = `${kind}${marks.join('')}${detail}`
   const inner = cause ?? (Array.isArray(errors) ? errors[0] : undefined)
   if (inner === undefined || causes === 0) return [text]
   return [text, ...chainOf(inner, causes - 1)]
