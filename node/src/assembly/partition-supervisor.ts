@@ -83,6 +83,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   #seenIndex = 0
   /** Maps a metadata index to the number of replicas that its entry assigned and that are still being created. */
   readonly #creating = new Map<number, number>()
+  /** Whether some replica has files, but the stored `executedIndex` may not cover its creation yet. */
   #createdSince = false
   readonly #drops: ReplicaDrops
   #lookAsked = false
@@ -166,6 +167,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     const ordered = assignments
       .filter((assignment) => this.#isNew(assignment))
       .map((assignment) => [this.#enter(assignment), assignment] as const)
+    this.#saveExecuted()
     this.#start.add(ordered)
     const orders = machine.dropOrdersOf(node)
     for (const order of orders) this.#drops.carryOut(order)
@@ -217,6 +219,8 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
       places: undefined,
     }
     this.#directory.put(replica)
+    // The previous process crashed after it had created this replica, but before it saved `executedIndex`.
+    if (hasFiles && createdIndex > executedIndex) this.#createdSince = true
     if (state === 'creating') {
       const open = this.#creating.get(createdIndex) ?? 0
       this.#creating.set(createdIndex, open + 1)
@@ -251,6 +255,10 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   #giveUp(replica: HostedReplica): void {
     const { shard, ref } = replica
     if (this.#directory.get(shard) !== replica || replica.state !== 'running') return
+    if (!mayDeleteFiles(replica, this.#executedBut(undefined))) {
+      this.#later(() => this.#giveUp(replica))
+      return
+    }
     replica.state = 'dropping'
     this.#options.dropping(shard)
     const { self } = this.#context
@@ -304,6 +312,13 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     return index
   }
 
+  /** Saves `executedIndex` once no replica is being created, if some replica still needs that. */
+  #saveExecuted(): void {
+    if (this.#creating.size > 0 || !this.#createdSince) return
+    this.#createdSince = false
+    this.#options.storage.setExecuted(this.#executedBut(undefined), () => {})
+  }
+
   #carriedOut({ createdIndex }: HostedReplica): void {
     const left = (this.#creating.get(createdIndex) ?? 0) - 1
     if (left > 0) this.#creating.set(createdIndex, left)
@@ -324,10 +339,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     }
     if (error !== undefined && isWanted) return
     this.#carriedOut(replica)
-    if (this.#creating.size === 0 && this.#createdSince) {
-      this.#createdSince = false
-      this.#options.storage.setExecuted(this.#executedBut(undefined), () => {})
-    }
+    this.#saveExecuted()
     if (isWanted) this.#run(replica, assignment)
     else {
       // The replica was deleted while its files were being created.
@@ -505,7 +517,7 @@ class ReplicaDrops {
     const dropping = {
       shard,
       replicaId,
-      createdIndex: 0,
+      createdIndex: present?.createdIndex ?? 0,
       ref: undefined,
       host: undefined,
       settled: true,
@@ -520,6 +532,11 @@ class ReplicaDrops {
   #removeFiles(order: DropOrder): void {
     if (this.#drops.get(dropKey(order)) !== 'dropping') return
     const { shard, replicaId } = order
+    const present = this.#directory.get(shard)
+    if (present?.replicaId === replicaId && !mayDeleteFiles(present, this.#owner.executed())) {
+      this.#owner.later(() => this.#removeFiles(order))
+      return
+    }
     this.#dependencies.storage.dropReplica(shard, replicaId, this.#owner.executed(), (error) =>
       this.#owner.inTurn(() => this.#dropped(order, error)),
     )
@@ -572,6 +589,14 @@ class ReplicaDrops {
       if (state === 'gone' && !keys.has(key)) this.#drops.delete(key)
     }
   }
+}
+
+/**
+ * Returns whether `executedIndex` covers the replica's creation. If its files were deleted before that and the node
+ * crashed, older metadata would make the node create it again, without the votes and entries that it had.
+ */
+function mayDeleteFiles({ createdIndex }: HostedReplica, executedIndex: number): boolean {
+  return createdIndex <= executedIndex
 }
 
 function dropKey({ shard, replicaId }: { shard: ShardId; replicaId: number }): string {

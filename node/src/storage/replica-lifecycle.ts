@@ -2,8 +2,9 @@
 // replica makes its directory, writes its hard state, and finally saves `executedIndex`, the
 // metadata index up to which this node has created its replicas. So if an entry at or below
 // `executedIndex` assigned a replica to this node, and that replica's files are missing, they were
-// lost. Dropping a replica writes a WAL record, frees its hard-state slots, updates `executedIndex`
-// and the manifest, and then moves its files to the trash and deletes them.
+// lost. Dropping a replica saves `executedIndex` first, so that older metadata cannot make the node
+// create the replica again after a crash. It then writes a WAL record, frees the hard-state slots,
+// updates the manifest, and moves the files to the trash and deletes them.
 import { type Disk, type DiskError, type Done, ofDisk } from './disk/disk.ts'
 import { Pending } from './disk/pending.ts'
 import {
@@ -133,7 +134,7 @@ export class ReplicaLifecycle {
     }
     const step = new PersistStep(
       () => {
-        this.#clear(replica.pair, replicaName(log), executedIndex, () => {
+        this.#clear(replica.pair, replicaName(log), () => {
           this.#createWaiting(log.key)
           finish()
           log.discard()
@@ -158,9 +159,10 @@ export class ReplicaLifecycle {
           },
         })
       },
-      false,
+      true,
     )
     order.add(step)
+    this.setExecuted(executedIndex, () => order.hardStateWritten(step))
   }
 
   setExecuted(executedIndex: number, done: () => void): void {
@@ -255,10 +257,12 @@ export class ReplicaLifecycle {
     this.#lost.delete(replicaName(lost))
     const ended = this.#underWay.begin()
     const folder = replicaFolder(this.#parts.folder, key, lost.replicaId)
-    this.#clear(lost.pair, replicaName(lost), executedIndex, () => {
-      done()
-      ended()
-      this.#trash(replicaName(lost), folder)
+    this.setExecuted(executedIndex, () => {
+      this.#clear(lost.pair, replicaName(lost), () => {
+        done()
+        ended()
+        this.#trash(replicaName(lost), folder)
+      })
     })
   }
 
@@ -266,24 +270,22 @@ export class ReplicaLifecycle {
    * Frees a dropped replica's hard-state slots, and removes the replica from the manifest. After a
    * crash, start-up finishes these steps.
    */
-  #clear(pair: number, name: string, executedIndex: number, done: () => void): void {
+  #clear(pair: number, name: string, done: () => void): void {
     const { hardState, manifest } = this.#parts
     hardState.reply({
       type: 'put',
       changes: [{ pair, content: { kind: 'free' } }],
       done: () => {
-        this.setExecuted(executedIndex, () => {
-          manifest.reply({
-            type: 'change',
-            change: (found) => ({
-              ...found,
-              shards: found.shards.filter((each) => replicaName(each) !== name),
-            }),
-            done: () => {
-              this.#freePairs.push(pair)
-              done()
-            },
-          })
+        manifest.reply({
+          type: 'change',
+          change: (found) => ({
+            ...found,
+            shards: found.shards.filter((each) => replicaName(each) !== name),
+          }),
+          done: () => {
+            this.#freePairs.push(pair)
+            done()
+          },
         })
       },
     })

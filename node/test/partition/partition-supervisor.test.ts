@@ -262,9 +262,35 @@ describe('creation', () => {
     expect(rig.directory.running()).toEqual([])
     expect(rig.drops.map(({ key }) => key)).toEqual([`${topicId}-0`])
   })
+
+  test.each(['deleted', 'given up'])(
+    'a replica that is %s keeps its files until the executed index covers its creation',
+    (why) => {
+      const topicId = rig.create('a', 2)
+      rig.created()
+      const replica = rig.directory.get({ topicId, partition: 0 })!
+      if (why === 'deleted') rig.remove('a')
+      else rig.ref.send({ type: 'give-up', replica })
+      rig.pass(1000)
+      expect(rig.drops).toEqual([])
+      rig.created()
+      rig.pass(1000)
+      const drop = rig.drops.find(({ replicaId }) => replicaId === replica.replicaId)
+      expect(drop?.executed).toBeGreaterThanOrEqual(topicId)
+    },
+  )
 })
 
 describe('start', () => {
+  test('the executed index is saved if a crash came between it and the creation of a replica', () => {
+    const scratch = new MetadataBuilder(3)
+    scratch.create('a', 1)
+    const rig = new Rig(new Map([['1-0', scratch.machine.assignmentsOf('n1')[0]!.replicaId]]), 0)
+    rig.create('a', 1)
+    rig.reconcile()
+    expect(rig.executed).toEqual([1])
+  })
+
   test('replicas found on disk run; those that must be there and are not are never made anew', () => {
     const scratch = new MetadataBuilder(3)
     const topicId = scratch.create('a', 2).reply!.topicId!

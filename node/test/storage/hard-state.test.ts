@@ -295,6 +295,20 @@ describe('the executed index', () => {
     }
   })
 
+  test('is saved before a dropped replica disappears, whenever the node crashes', () => {
+    let isDropped = false
+    for (let step = 0; !isDropped; step += 1) {
+      const node = new TestNode('dropped').open()
+      node.create(5, 1001)
+      node.storage.dropReplica({ topicId: 5, partition: 0 }, 1001, 42, () => {
+        isDropped = true
+      })
+      for (let event = 0; event < step; event += 1) node.simulation.step()
+      const { shards, executedIndex } = node.crash('power').open().storage
+      expect(shards.has('5-0') || executedIndex === 42, `after ${step} events`).toBe(true)
+    }
+  })
+
   test('is raised by entries that create nothing here, and by drops of unknown replicas', () => {
     const node = new TestNode('raised').open()
     node.wait<[Error?]>((done) => node.storage.setExecuted(7, done))
