@@ -151,12 +151,20 @@ class Run {
       ['sends do not settle after healing', () => this.#settle()],
     ]
     if (!this.#pass(first)) return
+    this.#noteUndecidable()
     if (this.#damages.beyond.length > 0) this.#passBeyond()
     else this.#passWithin()
     this.#violations.push(...this.#cluster.violations, ...(this.#timers?.check() ?? []))
     if (this.#backups !== undefined && this.#violations.length === 0)
       this.#violations.push(...this.#backups.finish(this.#damages.beyond.length === 0))
     this.#makeMistake()
+  }
+
+  /** Counts the damage as more than a cluster must survive if a torn write stays undecidable with all nodes running. */
+  #noteUndecidable(): void {
+    if (this.#damages.beyond.length > 0 || this.#damages.undecidable().length === 0) return
+    this.#callBack(() => this.#cluster.undecidedTornWrites().length === 0, reportWaitMs)
+    this.#damages.beyond.push(...this.#damages.undecidable())
   }
 
   /** Ends the run with an operator's mistake. Its checks assume that all nodes run, and that no disk is damaged. */

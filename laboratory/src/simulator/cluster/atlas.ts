@@ -136,6 +136,19 @@ export class FaultAtlas {
       .sort(([one], [other]) => one - other)
   }
 
+  /** Whether an uncommitted entry was once intact on one of the `damaged` nodes, and is now intact on no disk. */
+  hasLostOnlyCopy(key: string, index: number, damaged: readonly string[]): boolean {
+    const shard = this.#shards.get(key)
+    if (shard === undefined || shard.committed.has(index)) return false
+    const replicas = [...shard.nodes]
+    return (
+      replicas.some(([id, node]) => damaged.includes(node) && shard.had.get(id)?.has(index)) &&
+      !replicas.some(([id, node]) =>
+        this.#images.get(node)?.replicas.get(`${key}.${id}`)?.entries.has(index),
+      )
+    )
+  }
+
   /** Returns the indexes of committed entries after the log start that have no intact copy on any disk. */
   bareOf(key: string): readonly number[] {
     const replicas = [...this.#images.values()].flatMap((image) =>

@@ -325,10 +325,15 @@ export class SimulatedCluster implements Aim {
    * may be the only one that knows whether that write was acknowledged, and then the shard must wait for it.
    */
   leaderlessAfterTornWrite(): string[] {
-    return this.damageEvents.flatMap(({ group = '', detail, atMs = 0 }) => {
+    return this.undecidedTornWrites().map(({ group = '' }) => group)
+  }
+
+  /** Returns the reports of the torn writes in the shards of `leaderlessAfterTornWrite`. */
+  undecidedTornWrites(): DamageEvent[] {
+    return this.damageEvents.filter(({ group = '', detail, atMs = 0 }) => {
       const isTorn = detail === 'entries may never have been written'
-      if (!isTorn || atMs <= (this.roles.electionOf(group)?.atMs ?? 0)) return []
-      return this.nodes.some(({ broker }) => broker?.held.led.has(group)) ? [] : [group]
+      if (!isTorn || atMs <= (this.roles.electionOf(group)?.atMs ?? 0)) return false
+      return !this.nodes.some(({ broker }) => broker?.held.led.has(group))
     })
   }
 

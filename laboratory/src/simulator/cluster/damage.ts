@@ -219,6 +219,26 @@ export class Damages {
     })
   }
 
+  /**
+   * Describes the entries of leaderless shards that are torn on one disk, and whose only complete copy was damaged. The
+   * replicas cannot tell that from a committed entry with two damaged copies, so they must not drop it. The atlas cannot
+   * predict this, because the power cut may come after the damage.
+   */
+  undecidable(): string[] {
+    const torn = this.#cluster.undecidedTornWrites()
+    if (torn.length === 0 || this.done.length === 0) return []
+    this.scanDisks()
+    const damaged = this.done.map(({ node }) => node)
+    return torn
+      .filter(({ group = '', firstIndex = 0 }) =>
+        this.atlas.hasLostOnlyCopy(group, firstIndex, damaged),
+      )
+      .map(
+        ({ group, firstIndex }) =>
+          `${group}: ${firstIndex} is torn, and its only complete copy is damaged`,
+      )
+  }
+
   /** Tells the atlas what the disks hold now. */
   scanDisks(): void {
     const { nodes } = this.#cluster
