@@ -113,6 +113,11 @@ export class FaultAtlas {
     this.#promised.delete(node)
   }
 
+  /** Records that a replica is gone. It may have deleted itself before the atlas ever saw it on a disk. */
+  replicaLost(key: string, replicaId: number): void {
+    this.#lost.set(`${key}.${replicaId}`, 'term')
+  }
+
   /** Records that the node's replica of the shard `key` has recovered the lost end of its log and fsynced it. */
   recovered(node: string, key: string): void {
     for (const [replicaId, place] of this.#shards.get(key)?.nodes ?? []) {
@@ -296,6 +301,7 @@ function judgeShard(key: string, shard: Shard, disks: Disks): DamagePrediction {
     let neverBorn = [...emptied].filter((node) => !taken.has(node)).length
     const places = voters.map((voter) => {
       if (shard.nodes.has(voter)) return placeOf(key, voter, shard, images, lost)
+      if (lost.has(`${key}.${voter}`)) return { ...unborn, abstains: true }
       neverBorn -= 1
       return { ...unborn, abstains: unseenAbstain || neverBorn >= 0 }
     })

@@ -162,6 +162,8 @@ export class SimulatedCluster implements Aim {
   }
   /** Called when a replica that may have lost the end of its log has recovered and fsynced it. */
   tailKnown: ((node: string, shard: string) => void) | undefined
+  /** Called when a node reports that one of its replicas no longer exists. */
+  replicaLost: ((shard: string, replicaId: number) => void) | undefined
   /** Called whenever a node's process has started. */
   nodeStarted: ((node: SimulatedNode) => void) | undefined
   /** The id of the topic under test and the nodes of each partition, once the topic exists. */
@@ -421,6 +423,10 @@ export class SimulatedCluster implements Aim {
       this.recoveries[event as keyof typeof this.recoveries] += 1
     }
     if (event === 'replica.tail-known') this.tailKnown?.(node, (fields as { group: string }).group)
+    if (event === 'replica.amnesiac') {
+      const { group, replica } = fields as { group: string; replica: number }
+      this.replicaLost?.(group, replica)
+    }
     if (event === 'storage.damaged')
       this.damageEvents.push({ atMs: this.simulation.nowMs, ...fields })
     if (event === 'replica.waits-for') {

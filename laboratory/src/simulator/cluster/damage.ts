@@ -68,6 +68,7 @@ export class Damages {
     this.#cluster = cluster
     this.#profile = profile
     cluster.mayStop = (node) => this.mayStop(node)
+    cluster.replicaLost = (shard, replicaId) => this.atlas.replicaLost(shard, replicaId)
     cluster.tailKnown = (node, shard) => this.atlas.recovered(node, shard)
   }
 
