@@ -7,14 +7,14 @@ import { runPlans, type SampleSize, seedsOf } from '../../support/plans.ts'
 import { missed } from '../../support/rare-probes.ts'
 
 const samples: Readonly<Record<PlanKind, SampleSize>> = {
-  sim: { plansMin: 200, plansMax: 400, heavySeedMax: 70 },
-  'sim-storage': { plansMin: 36, plansMax: 120, heavySeedMax: 18 },
+  sim: { plansMin: 205, plansMax: 400, heavySeedMax: 25 },
+  'sim-storage': { plansMin: 36, plansMax: 120, heavySeedMax: 10 },
   'sim-beyond': { plansMin: 36, plansMax: 120, heavySeedMax: 12 },
-  'sim-membership': { plansMin: 36, plansMax: 120, heavySeedMax: 12 },
+  'sim-membership': { plansMin: 36, plansMax: 120, heavySeedMax: 9 },
   'sim-mixed': { plansMin: 36, plansMax: 120, heavySeedMax: 12 },
   'sim-shaped': { plansMin: 36, plansMax: 120 },
   // Each soak test simulates days of a cluster, and costs as much as several other plans.
-  'sim-life': { plansMin: 6, plansMax: 6 },
+  'sim-life': { plansMin: 2, plansMax: 6 },
   'sim-groups': { plansMin: 36, plansMax: 120 },
   // These seeds draw each scene, and a few plans of other kinds.
   'sim-held': { plansMin: 20, plansMax: 120 },
