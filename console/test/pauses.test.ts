@@ -21,8 +21,12 @@ test('one slow reply delays only the next request', () => {
 })
 
 test('during a failover, expensive requests wait for seconds unless they show the elections', () => {
-  expect([1, 100].map((costMs) => earlyPauseMs(costMs, false))).toEqual([300, 5000])
-  expect([1, 100].map((costMs) => earlyPauseMs(costMs, true))).toEqual([300, 1000])
+  expect([1, 100].map((costMs) => earlyPauseMs([costMs], false))).toEqual([300, 5000])
+  expect([1, 100].map((costMs) => earlyPauseMs([costMs], true))).toEqual([300, 1000])
+})
+
+test('a cheap request does not back off because the node was busy with a failover', () => {
+  expect(earlyPauseMs([120, 80, 3], true)).toBe(300)
 })
 
 test('the cost of a listing is the sum of what the node reports for its pages', () => {

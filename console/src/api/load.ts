@@ -36,6 +36,8 @@ const retryMs = 1000
 const refusedRetryMs = 20_000
 /** The changes that arrive within this time share one request. */
 const gatherMs = 200
+/** A view remembers the costs of this many successful requests, which is more than one failover causes. */
+const costsKept = 5
 
 /**
  * Loads a value whenever `key` changes, and again every `everyMs` unless that is `once`. `load` receives the previous
@@ -80,6 +82,8 @@ class Poller<Value> {
   #pauseMs = 0
   /** The earliest time at which a change of the cluster may start the next request. */
   #restedMs = 0
+  /** The costs of the latest successful requests, newest first. */
+  #costsMs: readonly number[] = []
 
   constructor(
     load: (signal: AbortSignal, previous: Value | undefined) => Promise<Value>,
@@ -150,7 +154,8 @@ class Poller<Value> {
 
   #scheduleAfter(error: Error | undefined, costMs: number): void {
     const everyMs = this.#everyMs
-    const restMs = earlyPauseMs(costMs, this.#showsElections)
+    if (error === undefined) this.#costsMs = [costMs, ...this.#costsMs].slice(0, costsKept)
+    const restMs = earlyPauseMs(error ? [costMs] : this.#costsMs, this.#showsElections)
     this.#restedMs = performance.now() + restMs
     if (error !== undefined && !isRefusal(error)) {
       this.#startWithin(Math.max(retryMs, restMs))

@@ -15,8 +15,11 @@ export function regularPauseMs(everyMs: number, costMs: number, previousMs: numb
   return Math.max(everyMs, Math.min(regularFactor * costMs, longestMs))
 }
 
-/** Returns the shortest pause, which applies if the cluster has changed since the request began. */
-export function earlyPauseMs(costMs: number, showsElections: boolean): number {
+/**
+ * Returns the shortest pause, which applies if the cluster has changed since the request began. `costsMs` has the costs
+ * of the latest requests. The lowest one counts, because a cost also includes the node's other work, such as elections.
+ */
+export function earlyPauseMs(costsMs: readonly number[], showsElections: boolean): number {
   const longestMs = showsElections ? earlyMs.maxForElections : earlyMs.max
-  return Math.max(earlyMs.min, Math.min(earlyFactor * costMs, longestMs))
+  return Math.max(earlyMs.min, Math.min(earlyFactor * Math.min(...costsMs), longestMs))
 }
