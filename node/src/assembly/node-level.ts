@@ -121,15 +121,16 @@ export class NodeLevel implements ClusterLevel {
   }
 
   #whyNotAt(level: number): QuorateError {
-    // A data directory is marked with a feature level only once every node supports that level. So if this directory
-    // has the mark, no node needs an upgrade. This node's metadata is merely behind, as after a restart, and the caller
-    // should try again.
-    if (level <= this.#folderLevel) {
-      const detail = `metadata; this node has not caught up to feature level ${level}`
-      return new QuorateError('QUORATE_NO_LEADER', detail)
-    }
     const lacking = this.lacking(level).map(({ nodeId, reason }) => `${nodeId} ${reason}`)
     const why = lacking.length === 0 ? '' : `: ${lacking.join(', ')}`
+    // A data directory is marked with a feature level only once every node supports that level. So if this directory
+    // has the mark, the caller should try again. Either this node's metadata is behind, as after a restart, or a node
+    // went away between the two steps of the raise.
+    if (level <= this.#folderLevel) {
+      const orStalled = why && `, or the cluster needs all its nodes to reach that level${why}`
+      const detail = `metadata; this node has not caught up to feature level ${level}${orStalled}`
+      return new QuorateError('QUORATE_NO_LEADER', detail)
+    }
     const detail = `the request needs feature level ${level}, but the cluster is at level ${this.#dependencies.metadata().state.level}`
     return new QuorateError('QUORATE_UNSUPPORTED', `${detail}${why}`)
   }

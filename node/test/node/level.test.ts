@@ -206,7 +206,7 @@ describe('who needs a level', () => {
     )
   })
 
-  test('may try again if the data directory has it, and only the metadata are behind', () => {
+  test('may try again if the data directory has it, and hears which nodes could hold it back', () => {
     const restarted = new NodeLevel({ ...dependencies, folderLevel: 2 })
     let answer: QuorateError | undefined
     restarted.await(2, (error) => {
@@ -214,6 +214,7 @@ describe('who needs a level', () => {
     })
     context.pass(10_000)
     expect(answer).toMatchObject({ retriable: true, outcome: 'not-applied' })
+    expect(answer?.detail).toMatch(/needs all its nodes to reach that level: n2 is not connected/)
   })
 
   test('goes on as soon as the cluster has it, and this node may store what it allows', () => {
