@@ -5,6 +5,7 @@
 // same plan always gives the same result and hash.
 
 import { metadataKey } from '@quorate/node/storage/log/log-entry'
+import { timersLevel } from '@quorate/protocol/private'
 import { SimulatedCluster, type Trace } from '../../simulator/cluster/cluster.ts'
 import { Damages } from '../../simulator/cluster/damage.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
@@ -266,20 +267,25 @@ class Run {
 
   #settleGroups(): boolean {
     let open = this.#combined?.finish() ?? this.#groups.settleAll()
-    if (open.length > 0 && this.#finishUpgrade()) open = this.#groups.settleAll()
+    if (open.length > 0 && this.#deadLettersNeedUpgrade() && this.#finishUpgrade())
+      open = this.#groups.settleAll()
     this.#violations.push(...open)
     return open.length === 0
   }
 
+  /** Returns true if the groups have settled all records, except dead letters that wait for a feature level. */
+  #deadLettersNeedUpgrade(): boolean {
+    const { groups, violated } = this.#cluster
+    if (violated || this.#plan.groups === undefined) return false
+    return !groups.canMoveDeadLetters && groups.ledger.unsettled().length === 0
+  }
+
   /**
-   * Starts or replaces the absent nodes if dead letters wait for a feature level, which rises only while all nodes are
-   * connected. The groups must have settled all other records without those nodes. Returns true if they are back.
+   * Starts or replaces the absent nodes, because the feature level rises only while all nodes are connected. Returns
+   * true if any were absent and the cluster is healthy with them.
    */
   #finishUpgrade(): boolean {
-    const { groups, away, violated } = this.#cluster
-    if (violated || this.#plan.groups === undefined) return false
-    if (groups.canMoveDeadLetters || groups.ledger.unsettled().length > 0) return false
-    const absent = [...away].filter((node) => !this.#membership.leaving.has(node))
+    const absent = [...this.#cluster.away].filter((node) => !this.#membership.leaving.has(node))
     if (absent.length === 0) return false
     const lost = absent.filter((node) => this.#damages.atlas.out.has(node))
     this.#restart(absent, ['the feature level'])
@@ -301,6 +307,7 @@ class Run {
   }
 
   #settleTimers(): boolean {
+    if (!this.#cluster.timers.hasReached(timersLevel)) this.#finishUpgrade()
     const wrong = this.#timers!.finish()
     this.#violations.push(...wrong)
     return wrong.length === 0

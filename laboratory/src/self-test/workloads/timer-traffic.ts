@@ -5,7 +5,7 @@ import { simulatedEpochMs } from '@quorate/actors/testing'
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { limits } from '@quorate/node/limits/limits'
 import type { TopicDescription } from '@quorate/protocol'
-import type { DelayedRecord } from '@quorate/protocol/private'
+import { type DelayedRecord, timerControlLevel } from '@quorate/protocol/private'
 import type { TimerTerms } from '../../simulator/checkers/timer-history.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { valueMark } from '../../simulator/history/values.ts'
@@ -175,7 +175,7 @@ export class TimerTraffic {
       const { name, delayMs = 0 } = timers.history.settingOf(mark)!
       // A far timer is fired, which shows that its record has survived retention.
       if (delayMs >= farDelayMs && dueMs > askedMs + farDelayMs / 2) {
-        if (!timers.canFire) return []
+        if (!timers.hasReached(timerControlLevel)) return []
         sender!.operate('fire', name, id)
         return [`${mark} cannot be fired`]
       }

@@ -8,7 +8,7 @@ import { changesOf } from '@quorate/node/partition/parts/change-codec'
 import { batchesOf } from '@quorate/node/storage/log/compound-entry'
 import { EntryType, type LogEntry } from '@quorate/node/storage/log/log-entry'
 import { decodeBatch } from '@quorate/protocol'
-import { timerControlLevel, timersLevel } from '@quorate/protocol/private'
+import { timersLevel } from '@quorate/protocol/private'
 import { type Setting, TimerHistory } from '../checkers/timer-history.ts'
 import { valueMark } from '../history/values.ts'
 import type { SimulatedCluster } from './cluster.ts'
@@ -43,9 +43,9 @@ export class TimerWitness {
     return [...this.#nodes.values()].every(({ cluster }) => cluster.level.has(level))
   }
 
-  /** Whether timers can be fired. An upgrade cannot reach that feature level while a node stays cut off. */
-  get canFire(): boolean {
-    return [...this.#nodes.values()].some(({ cluster }) => cluster.level.has(timerControlLevel))
+  /** Returns whether the cluster has reached a feature level. An upgrade cannot finish while a node stays cut off. */
+  hasReached(level: number): boolean {
+    return [...this.#nodes.values()].some(({ cluster }) => cluster.level.has(level))
   }
 
   /** Returns the observer of one node process. It passes the entries of all other topics on to `other`. */
