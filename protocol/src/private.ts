@@ -237,6 +237,7 @@ export {
 } from './topic-options.ts'
 export { failedAttempt } from './trace-bodies.ts'
 export { transactionSummary } from './transaction-bodies.ts'
+export { furtherAheadMs, furthestDeadlineMs } from './transaction-id.ts'
 export { readUtf8, utf8Bytes } from './utf8.ts'
 export {
   skipField,

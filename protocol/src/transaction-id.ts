@@ -27,3 +27,17 @@ export function keyOfTransaction(id: string): string {
 export function deadlineOf(id: string): number {
   return Number.parseInt(id.slice(0, 12), 16)
 }
+
+/**
+ * How far ahead a deadline may be set to get past deadlines that a partition refuses. Nodes accept 6 minutes, and the
+ * rest allows for differences between their clocks.
+ */
+export const furthestDeadlineMs = 355_000
+
+/**
+ * Returns how far ahead to set the next deadline, after a partition has refused one that is `aheadMs` ahead. The
+ * distance grows in steps, because a partition keeps a transaction's state until its deadline.
+ */
+export function furtherAheadMs(aheadMs: number): number {
+  return Math.min(4 * aheadMs, furthestDeadlineMs)
+}

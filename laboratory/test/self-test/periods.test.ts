@@ -15,7 +15,7 @@ const periods: Readonly<Record<string, 'calendar' | 'timers' | 'option'>> = {
   'client/src/core/group/work-watch.ts longTimeoutMs': 'timers',
   'client/src/core/producer/lane.ts restMs': 'calendar',
   'client/src/core/transact/transact-limits.ts callbackMs': 'timers',
-  'client/src/core/cluster/cluster-clock.ts deadlineAheadMs': 'calendar',
+  'protocol/src/transaction-id.ts furthestDeadlineMs': 'calendar',
   'client/src/common/limits.ts loginWarningMs': 'timers',
   'client/src/common/limits.ts resendMs': 'timers',
   'client/src/stores/store-limits.ts sweepMs': 'timers',

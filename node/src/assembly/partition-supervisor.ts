@@ -312,7 +312,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     return index
   }
 
-  /** Saves `executedIndex` once no replica is being created, if some replica still needs that. */
+  /** Saves `executedIndex` if the stored one may not cover all replicas. Does nothing while a replica is being created. */
   #saveExecuted(): void {
     if (this.#creating.size > 0 || !this.#createdSince) return
     this.#createdSince = false

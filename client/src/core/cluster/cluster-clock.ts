@@ -3,7 +3,7 @@
 // transactions reports its time. Waiting for cluster time therefore also checks that the nodes support
 // transactions, delays and similar features.
 import { type ClockReply, type NodeAddress, QuorateError, transactionId } from '@quorate/protocol'
-import { matches, operations } from '@quorate/protocol/private'
+import { furtherAheadMs, furthestDeadlineMs, matches, operations } from '@quorate/protocol/private'
 import type { CoreEnvironment } from '../base/environment.ts'
 import { Waiters } from '../base/waiters.ts'
 import { type Calls, callApi } from './calls.ts'
@@ -24,14 +24,7 @@ export const clockLimits = {
    * this.
    */
   clockErrorMs: 1_000,
-  /**
-   * How far ahead a deadline may be set to get past deadlines that a partition refuses. Nodes accept 6 minutes, and the
-   * rest allows for differences between their clocks.
-   */
-  deadlineAheadMs: 355_000,
 } as const
-
-const deadlineGrowth = 4
 
 export class ClusterClock {
   /** The nodes of the cluster, as of the last reading of the clock. */
@@ -129,14 +122,14 @@ export class ClusterClock {
   /**
    * Returns the next deadline to try after a partition has refused `refusedMs` as passed, or undefined if none is left.
    * A partition never reopens a deadline, so after the cluster's clocks were set back it refuses those of the next
-   * minutes. The deadline grows in steps, because a partition keeps a transaction's state until then.
+   * minutes.
    */
   laterDeadlineMs(refusedMs: number): number | undefined {
-    const { deadlineAheadMs, clockErrorMs } = clockLimits
+    const { clockErrorMs } = clockLimits
     const nowMs = this.#environment.host.monotonicMs()
     const aheadMs = Math.max(refusedMs - nowMs, clockErrorMs)
-    if (aheadMs >= deadlineAheadMs - clockErrorMs) return undefined
-    return nowMs + Math.min(deadlineGrowth * aheadMs, deadlineAheadMs)
+    if (aheadMs >= furthestDeadlineMs - clockErrorMs) return undefined
+    return nowMs + furtherAheadMs(aheadMs)
   }
 
   /** Gives no later transaction a deadline before this one, which came from `laterDeadlineMs`. */

@@ -2,16 +2,12 @@
 // contains its deadline. After the cluster's clocks were set back, partitions treat the deadlines of the next minutes
 // as passed. The leader then tries later deadlines, as a client does.
 import { deadlineOf, transactionId } from '@quorate/protocol'
-import { limits } from '../../limits/limits.ts'
+import { furtherAheadMs, furthestDeadlineMs } from '@quorate/protocol/private'
 import type { LeaderContext } from '../leader/leader-service.ts'
 import { commits } from '../parts/commits.ts'
 import type { PassedDeadlines } from '../parts/passed-deadlines.ts'
 
 const timeoutMs = 10_000
-/** The deadline grows in steps, because participants keep an abandoned transaction's batches until then. */
-const growth = 4
-/** The furthest deadline. The margin allows for a participant whose clock is slightly behind. */
-const aheadMsMax = limits.deadlineAheadMsMax - 5000
 
 export class OwnTransactionIds {
   readonly #leadership: LeaderContext
@@ -25,20 +21,24 @@ export class OwnTransactionIds {
   /** Returns the id for a new transaction. `draw` returns 32 random bits. */
   next(draw: () => number): string {
     const { nowMs, spans } = this.#passed()
-    if (this.#deadlineMinMs > nowMs + aheadMsMax) this.#deadlineMinMs = 0
+    if (this.#deadlineMinMs > nowMs + furthestDeadlineMs) this.#deadlineMinMs = 0
     let deadlineMs = Math.max(nowMs + timeoutMs, this.#deadlineMinMs)
-    // Skip the deadlines that this partition would refuse. Those of a participant show only in its refusals.
+    // Skip the deadlines that this partition would refuse. What other participants refuse is learned in `aborted`.
     for (const [fromMs, toMs] of spans) {
       if (fromMs <= deadlineMs && deadlineMs <= toMs) deadlineMs = toMs + 1
     }
-    // If none is left, the attempt will fail, and a short deadline frees the participants sooner.
-    return transactionId(deadlineMs > nowMs + aheadMsMax ? nowMs + timeoutMs : deadlineMs, draw)
+    // If this partition refuses every allowed deadline, the transaction will fail. It then gets the shortest one, so
+    // that the participants discard its batches soon.
+    return transactionId(
+      deadlineMs > nowMs + furthestDeadlineMs ? nowMs + timeoutMs : deadlineMs,
+      draw,
+    )
   }
 
   /** Records that a partition has aborted the transaction. If its deadline is still ahead, the next one is later. */
   aborted(id: string): void {
     const { nowMs } = this.#passed()
-    this.#deadlineMinMs = nowMs + Math.min(growth * (deadlineOf(id) - nowMs), aheadMsMax)
+    this.#deadlineMinMs = nowMs + furtherAheadMs(deadlineOf(id) - nowMs)
   }
 
   #passed(): PassedDeadlines {
