@@ -36,7 +36,7 @@ const retryMs = 1000
 const refusedRetryMs = 20_000
 /** The changes that arrive within this time share one request. */
 const gatherMs = 200
-/** A view remembers the costs of this many successful requests, which is more than one failover causes. */
+/** The number of request costs that a view remembers. During a failover, the oldest is usually from before it. */
 const costsKept = 5
 
 /**
