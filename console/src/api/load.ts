@@ -36,7 +36,7 @@ const retryMs = 1000
 const refusedRetryMs = 20_000
 /** The changes that arrive within this time share one request. */
 const gatherMs = 200
-/** The number of request costs that a view remembers. During a failover, the oldest is usually from before it. */
+/** A view estimates how expensive its request is from this many recent replies. */
 const costsKept = 5
 
 /**
@@ -82,7 +82,7 @@ class Poller<Value> {
   #pauseMs = 0
   /** The earliest time at which a change of the cluster may start the next request. */
   #restedMs = 0
-  /** The costs of the latest successful requests, newest first. */
+  /** How long the node was busy during each of the latest successful requests, newest first. */
   #costsMs: readonly number[] = []
 
   constructor(

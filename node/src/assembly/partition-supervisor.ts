@@ -312,7 +312,10 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     return index
   }
 
-  /** Saves `executedIndex` if the stored one may not cover all replicas. Does nothing while a replica is being created. */
+  /**
+   * Saves the metadata index up to which this node has created its replicas, so that a restart does not create them
+   * again. Does nothing if no replica is new since the last save, or if one is still being created.
+   */
   #saveExecuted(): void {
     if (this.#creating.size > 0 || !this.#createdSince) return
     this.#createdSince = false

@@ -206,7 +206,7 @@ describe('who needs a level', () => {
     )
   })
 
-  test('may try again if the data directory has it, and hears which nodes could hold it back', () => {
+  test('gets a retriable error that names the absent nodes, if only the data directory has the level', () => {
     const restarted = new NodeLevel({ ...dependencies, folderLevel: 2 })
     let answer: QuorateError | undefined
     restarted.await(2, (error) => {

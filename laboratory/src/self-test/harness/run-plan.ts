@@ -273,7 +273,7 @@ class Run {
     return open.length === 0
   }
 
-  /** Returns true if the groups have settled all records, except dead letters that wait for a feature level. */
+  /** Returns true if the groups have processed all records, but the feature level is too low for a dead-letter queue. */
   #deadLettersNeedUpgrade(): boolean {
     const { groups, violated } = this.#cluster
     if (violated || this.#plan.groups === undefined) return false

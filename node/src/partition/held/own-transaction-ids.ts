@@ -23,7 +23,8 @@ export class OwnTransactionIds {
     const { nowMs, spans } = this.#passed()
     if (this.#deadlineMinMs > nowMs + furthestDeadlineMs) this.#deadlineMinMs = 0
     let deadlineMs = Math.max(nowMs + timeoutMs, this.#deadlineMinMs)
-    // Skip the deadlines that this partition would refuse. What other participants refuse is learned in `aborted`.
+    // Skip the deadlines that this partition would refuse. If another partition refuses the deadline, `aborted` makes
+    // the next one later.
     for (const [fromMs, toMs] of spans) {
       if (fromMs <= deadlineMs && deadlineMs <= toMs) deadlineMs = toMs + 1
     }
