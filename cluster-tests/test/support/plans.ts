@@ -5,7 +5,6 @@ import { resolve } from 'node:path'
 import { runSeedsOn } from '@quorate/laboratory/self-test/runs/run-seeds'
 import type { WorkerProcess } from '@quorate/laboratory/self-test/runs/worker-process'
 import {
-  type Plan,
   type PlanKind,
   planOfSeed,
   type SeedResult,
@@ -16,8 +15,6 @@ import { rareLine } from './rare-probes.ts'
 
 const repository = resolve(import.meta.dirname, '../../..')
 const shrinkLimitMs = 60_000
-/** A plan whose producers send more records than this is heavy. */
-const lightSendsMax = 1_000
 
 export interface SampleSize {
   /** The number of plans that always run. */
@@ -29,25 +26,15 @@ export interface SampleSize {
    * `plansMin`. If they fall short, the others follow in order.
    */
   readonly promisingSeeds?: readonly number[]
-  /**
-   * After this seed, the sample skips heavy plans. They take two to three times as long as the others, but have no
-   * more faults.
-   */
-  readonly heavySeedMax?: number
+  /** High seeds that always run, because they show something that the low ones miss. They count towards `plansMin`. */
+  readonly chosenSeeds?: readonly number[]
 }
 
 /** Returns the seeds of a sample, in the order in which they run. */
-export function seedsOf(kind: PlanKind, sample: SampleSize): number[] {
-  const { plansMin, plansMax, promisingSeeds = [], heavySeedMax = Infinity } = sample
-  const seeds: number[] = []
-  for (let seed = 1; seeds.length < plansMax; seed += 1) {
-    if (seed <= heavySeedMax || !isHeavy(planOfSeed(seed, kind))) seeds.push(seed)
-  }
+export function seedsOf(sample: SampleSize): number[] {
+  const { plansMin, plansMax, promisingSeeds = [], chosenSeeds = [] } = sample
+  const seeds = [...chosenSeeds, ...Array.from({ length: plansMax }, (_, at) => at + 1)]
   return [...new Set([...seeds.slice(0, plansMin), ...promisingSeeds, ...seeds])]
-}
-
-function isHeavy({ workload: { durationMs, everyMs, producers, burst } }: Plan): boolean {
-  return (durationMs / everyMs) * producers * burst > lightSendsMax
 }
 
 /** Runs the plans of a sample, until `isEnough` accepts their totals. Prints the totals. */
@@ -57,7 +44,7 @@ export async function runPlans(
   sample: SampleSize,
   isEnough: (totals: Totals) => boolean,
 ): Promise<Totals> {
-  const seeds = seedsOf(kind, sample)
+  const seeds = seedsOf(sample)
   const totals = new Totals()
   const enough = new AbortController()
   let failed: SeedResult | undefined

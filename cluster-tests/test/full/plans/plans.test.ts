@@ -7,22 +7,27 @@ import { runPlans, type SampleSize, seedsOf } from '../../support/plans.ts'
 import { missed } from '../../support/rare-probes.ts'
 
 const samples: Readonly<Record<PlanKind, SampleSize>> = {
-  sim: { plansMin: 205, plansMax: 400, heavySeedMax: 25 },
-  'sim-storage': { plansMin: 36, plansMax: 120, heavySeedMax: 10 },
-  'sim-beyond': { plansMin: 36, plansMax: 120, heavySeedMax: 12 },
-  'sim-membership': { plansMin: 36, plansMax: 120, heavySeedMax: 9 },
-  'sim-mixed': { plansMin: 36, plansMax: 120, heavySeedMax: 12 },
-  'sim-shaped': { plansMin: 36, plansMax: 120 },
+  // Seed 42 draws the faults `ring` and `isolate-majority`, and seed 57 finds the mutant `no-check-quorum`.
+  sim: { plansMin: 27, plansMax: 400, chosenSeeds: [42, 57], promisingSeeds: [49] },
+  'sim-storage': { plansMin: 11, plansMax: 120 },
+  'sim-beyond': { plansMin: 12, plansMax: 120 },
+  // Seed 45 finds the mutant `learner-counted`.
+  'sim-membership': { plansMin: 10, plansMax: 120, chosenSeeds: [45], promisingSeeds: [14] },
+  // Seeds 11 and 25 draw the faults `replay-old-messages` and `pause-reader`.
+  'sim-mixed': { plansMin: 10, plansMax: 120, chosenSeeds: [11, 25], promisingSeeds: [21] },
+  'sim-shaped': { plansMin: 12, plansMax: 120 },
   // Each soak test simulates days of a cluster, and costs as much as several other plans.
   'sim-life': { plansMin: 2, plansMax: 6 },
-  'sim-groups': { plansMin: 36, plansMax: 120 },
+  // Seeds 21 and 24 draw `misdirect-read`, `alter-topic` and `slow-disk`. Seed 33 finds the mutant `cut-key-overtaken`.
+  'sim-groups': { plansMin: 18, plansMax: 120, chosenSeeds: [21, 24, 33] },
   // These seeds draw each scene, and a few plans of other kinds.
   'sim-held': { plansMin: 20, plansMax: 120 },
-  'sim-combined': { plansMin: 80, plansMax: 240 },
+  // Seed 73 finds the mutant `settings-outlive-member`.
+  'sim-combined': { plansMin: 24, plansMax: 240, chosenSeeds: [73], promisingSeeds: [56] },
   // These seeds draw one plan of each kind but `sim-life`.
   'sim-fabric': { plansMin: 9, plansMax: 9 },
   // These seeds build on every kind but `sim-life`. With the promising ones, a node receives timers in a snapshot.
-  'sim-timers': { plansMin: 24, plansMax: 90, promisingSeeds: [70, 90] },
+  'sim-timers': { plansMin: 12, plansMax: 90, promisingSeeds: [70, 90] },
   // Odd seeds lose each of three zones in turn, and even seeds change the membership.
   'sim-zones': { plansMin: 6, plansMax: 6 },
   // These seeds draw each of the six scenes, and then build on other kinds.
@@ -33,7 +38,7 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   // These seeds draw each scene, and then build on plans of `sim-kafka`.
   'sim-streams': { plansMin: 10, plansMax: 30 },
 }
-const countedMin = 500
+const countedMin = 160
 const zeroAcksMax = 0.01
 /** The plans wait while the tests with real processes need the CPU, so one kind can take most of the tier. */
 const timeoutMs = 2_400_000
@@ -169,7 +174,7 @@ function unreached(kind: PlanKind, totals: Totals): string[] {
 
 test('the smallest sample draws every fault', () => {
   const plans = planKinds.flatMap((kind) =>
-    seedsOf(kind, samples[kind])
+    seedsOf(samples[kind])
       .slice(0, samples[kind].plansMin)
       .map((seed) => planOfSeed(seed, kind)),
   )
