@@ -7,9 +7,10 @@ import { runPlans, type SampleSize, seedsOf } from '../../support/plans.ts'
 import { missed } from '../../support/rare-probes.ts'
 
 const samples: Readonly<Record<PlanKind, SampleSize>> = {
-  // Seed 42 draws the faults `ring` and `isolate-majority`, and seed 57 finds the mutant `no-check-quorum`.
-  sim: { plansMin: 27, plansMax: 400, chosenSeeds: [42, 57], promisingSeeds: [49] },
-  'sim-storage': { plansMin: 11, plansMax: 120 },
+  // Seed 42 draws the faults `ring` and `isolate-majority`, and the other chosen seeds find mutants.
+  sim: { plansMin: 29, plansMax: 400, chosenSeeds: [42, 57, 62, 217], promisingSeeds: [49] },
+  // Seed 49 finds the mutant `damage-ends-the-log`.
+  'sim-storage': { plansMin: 12, plansMax: 120, chosenSeeds: [49] },
   'sim-beyond': { plansMin: 12, plansMax: 120 },
   // Seed 45 finds the mutant `learner-counted`.
   'sim-membership': { plansMin: 10, plansMax: 120, chosenSeeds: [45], promisingSeeds: [14] },
@@ -18,8 +19,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-shaped': { plansMin: 12, plansMax: 120 },
   // Each soak test simulates days of a cluster, and costs as much as several other plans.
   'sim-life': { plansMin: 2, plansMax: 6 },
-  // Seeds 21 and 24 draw `misdirect-read`, `alter-topic` and `slow-disk`. Seed 33 finds the mutant `cut-key-overtaken`.
-  'sim-groups': { plansMin: 18, plansMax: 120, chosenSeeds: [21, 24, 33] },
+  // Seeds 21 and 24 draw the faults `misdirect-read`, `alter-topic` and `slow-disk`, and the others find mutants.
+  'sim-groups': { plansMin: 20, plansMax: 120, chosenSeeds: [21, 24, 33, 59, 125] },
   // These seeds draw each scene, and a few plans of other kinds.
   'sim-held': { plansMin: 20, plansMax: 120 },
   // Seed 73 finds the mutant `settings-outlive-member`.
