@@ -26,7 +26,10 @@ export interface SampleSize {
    * `plansMin`. If they fall short, the others follow in order.
    */
   readonly promisingSeeds?: readonly number[]
-  /** High seeds that always run, because they show something that the low ones miss. They count towards `plansMin`. */
+  /**
+   * Seeds that run before seeds 1, 2, 3 and so on, and count towards `plansMin`. List a seed here if its fault plan
+   * injects a fault, or detects a deliberate bug, that the rest of the sample misses.
+   */
   readonly chosenSeeds?: readonly number[]
 }
 

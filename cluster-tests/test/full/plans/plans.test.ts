@@ -6,24 +6,29 @@ import { backgroundWorkers } from '../../support/background-workers.ts'
 import { runPlans, type SampleSize, seedsOf } from '../../support/plans.ts'
 import { missed } from '../../support/rare-probes.ts'
 
+/**
+ * The size and the seeds of the sample for each kind of fault plan. Each seed generates one plan. A mutant is a
+ * deliberate bug in the broker (src/mutants), and a seed detects it if its plan fails when that bug is present.
+ */
 const samples: Readonly<Record<PlanKind, SampleSize>> = {
-  // Seed 42 draws the faults `ring` and `isolate-majority`, and the other chosen seeds find mutants.
+  // Seed 42 injects the faults `ring` and `isolate-majority`. Seeds 57, 62 and 217 each detect a mutant.
   sim: { plansMin: 29, plansMax: 400, chosenSeeds: [42, 57, 62, 217], promisingSeeds: [49] },
-  // Seed 49 finds the mutant `damage-ends-the-log`.
+  // Seed 49 detects the mutant `damage-ends-the-log`.
   'sim-storage': { plansMin: 12, plansMax: 120, chosenSeeds: [49] },
   'sim-beyond': { plansMin: 12, plansMax: 120 },
-  // Seed 45 finds the mutant `learner-counted`.
+  // Seed 45 detects the mutant `learner-counted`.
   'sim-membership': { plansMin: 10, plansMax: 120, chosenSeeds: [45], promisingSeeds: [14] },
-  // Seeds 11 and 25 draw the faults `replay-old-messages` and `pause-reader`.
+  // Seeds 11 and 25 inject the faults `replay-old-messages` and `pause-reader`.
   'sim-mixed': { plansMin: 10, plansMax: 120, chosenSeeds: [11, 25], promisingSeeds: [21] },
   'sim-shaped': { plansMin: 12, plansMax: 120 },
   // Each soak test simulates days of a cluster, and costs as much as several other plans.
   'sim-life': { plansMin: 2, plansMax: 6 },
-  // Seeds 21 and 24 draw the faults `misdirect-read`, `alter-topic` and `slow-disk`, and the others find mutants.
+  // Seeds 21 and 24 inject the faults `misdirect-read`, `alter-topic` and `slow-disk`. Seeds 33, 59 and 125 each detect
+  // a mutant.
   'sim-groups': { plansMin: 20, plansMax: 120, chosenSeeds: [21, 24, 33, 59, 125] },
   // These seeds draw each scene, and a few plans of other kinds.
   'sim-held': { plansMin: 20, plansMax: 120 },
-  // Seed 73 finds the mutant `settings-outlive-member`.
+  // Seed 73 detects the mutant `settings-outlive-member`.
   'sim-combined': { plansMin: 24, plansMax: 240, chosenSeeds: [73], promisingSeeds: [56] },
   // These seeds draw one plan of each kind but `sim-life`.
   'sim-fabric': { plansMin: 9, plansMax: 9 },
