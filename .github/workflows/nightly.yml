@@ -76,6 +76,25 @@ jobs:
           path: failing-plan-*.json
           if-no-files-found: ignore
 
+  soak:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+          cache: npm
+      - run: npm ci
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq kcat
+      - run: npx quorate chaos run --soak --seed "$GITHUB_RUN_NUMBER" --report soak.html
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: soak-report
+          path: soak.html
+          if-no-files-found: ignore
+
   kafka-suites:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

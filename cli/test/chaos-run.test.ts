@@ -6,7 +6,7 @@ import type {
   ChaosRunReport,
 } from '@quorate/laboratory/self-test/processes/chaos-report'
 import { drawProcessPlan } from '@quorate/laboratory/self-test/processes/draw-process-plan'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import {
   progressLine,
   type RunOptions,
@@ -70,11 +70,23 @@ describe('chaos run refuses', () => {
       /--faults must be a list of kill, pause, partition/,
     ],
     ['no time', { minutes: '0' }, /--minutes/],
+    ['a soak test on a fabric', { soak: true, natsServer: 'nats-server' }, /cannot be combined/],
+    [
+      'a soak test with too many records',
+      { soak: true, minutes: '120' },
+      /at most 277 .* not 1000/,
+    ],
     ['a plan there is not', { plan: '/nowhere/plan.json' }, /there is no file/],
   ])('%s', async (_what, options, message) => {
     const running = runChaos({ ...usual, ...options })
     await expect(running).rejects.toThrow(UsageError)
     await expect(running).rejects.toThrow(message)
+  })
+
+  test('a soak test without kcat', async () => {
+    vi.stubEnv('PATH', '/nowhere')
+    onTestFinished(() => void vi.unstubAllEnvs())
+    await expect(runChaos({ ...usual, soak: true })).rejects.toThrow(/needs the Kafka client kcat/)
   })
 
   test.each([

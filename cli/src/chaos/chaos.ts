@@ -2,6 +2,7 @@
 // it runs. Those files load the large laboratory library, which help and shell completion do not need.
 import { planKindTable } from '@quorate/laboratory/self-test/draw/plan-kinds'
 import { traceKinds } from '@quorate/laboratory/self-test/trace/trace-kinds'
+import { Option } from 'commander'
 import type { CliCommand } from '../common/command.ts'
 
 const kindsOfLines = traceKinds.join(', ')
@@ -28,6 +29,12 @@ export function define(chaos: CliCommand): void {
     .option(
       '--nats-server <program>',
       'run the cluster over three NATS servers, which are started from this program and get faults too',
+    )
+    .addOption(
+      new Option(
+        '--soak',
+        'run a soak test, which adds logins, Kafka clients, transactions, timers, compaction, retention and backups, and fails if resource usage grows; needs kcat; changes the defaults to 120 minutes and 200 records per second',
+      ).implies({ minutes: '120', rate: '200' }),
     )
     .option('--seed <seed>', 'seed for the random choice of faults', '1')
     .option(

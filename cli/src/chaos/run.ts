@@ -13,16 +13,20 @@ import {
   whyNot,
 } from '@quorate/laboratory/self-test/processes/applicable-faults'
 import { ChaosFabric } from '@quorate/laboratory/self-test/processes/chaos-fabric'
-import type {
-  ChaosRunProgress,
-  ChaosRunReport,
+import {
+  type ChaosRunProgress,
+  type ChaosRunReport,
+  soakFacts,
 } from '@quorate/laboratory/self-test/processes/chaos-report'
 import { ChaosRun, type ChaosRunOptions } from '@quorate/laboratory/self-test/processes/chaos-run'
 import {
   mountingPrefix,
   smallDiskProblem,
 } from '@quorate/laboratory/self-test/processes/disk-faults'
-import { drawProcessPlan } from '@quorate/laboratory/self-test/processes/draw-process-plan'
+import {
+  drawProcessPlan,
+  drawSoakPlan,
+} from '@quorate/laboratory/self-test/processes/draw-process-plan'
 import type { Plan } from '@quorate/laboratory/simulator/plan/plan'
 import type { RunReport } from '@quorate/laboratory/simulator/report/model'
 import { counted } from '@quorate/node/text/units'
@@ -43,6 +47,7 @@ export interface RunOptions {
   readonly faults: string
   readonly seed: string
   readonly natsServer?: string
+  readonly soak?: boolean
   readonly plan?: string
   readonly history?: string
   readonly report?: string
@@ -52,12 +57,16 @@ export interface RunOptions {
 
 const partitions = 6
 const minutesMax = 60
+const soakMinutesMax = 24 * 60
+/** The history of a run stays in memory until it is checked, which limits the number of sends. */
+const soakRecordsMax = 2_000_000
 const rateMax = 20_000
 const versionTimeoutMs = 30_000
 
 export async function runChaos(options: RunOptions): Promise<void> {
   const plan = options.plan === undefined ? drawnPlan(options) : processPlanOfFile(options.plan)
   const rate = wholeNumber('--rate', options.rate, 1, rateMax)
+  if (options.soak) checkSoak(options, plan, rate)
   const fabric = options.natsServer === undefined ? undefined : fabricOf(options.natsServer)
   if (options.report !== undefined) preparePage(options.report)
   const wantsDisks = plan.steps.some(({ fault }) => fault === 'full-disk')
@@ -69,6 +78,7 @@ export async function runChaos(options: RunOptions): Promise<void> {
     rate,
     disks: wantsDisks && diskProblem === undefined,
     fabric,
+    soak: options.soak === true,
     keep: options.keep === true,
     page: options.report !== undefined,
     signal,
@@ -88,10 +98,23 @@ export async function runChaos(options: RunOptions): Promise<void> {
   if (options.report === undefined || page === undefined) return
   writePage(options.report, {
     ...page,
-    title: `Chaos run of ${options.plan === undefined ? `seed ${plan.seed}` : basename(options.plan)}`,
+    title: `${options.soak ? 'Soak test' : 'Chaos run'} of ${options.plan === undefined ? `seed ${plan.seed}` : basename(options.plan)}`,
     introduction: `This page shows ${plan.nodes} real node processes${options.natsServer === undefined ? '' : ' and three NATS servers'} under load and faults. Times count from the start of the load.`,
     replay: replayOf(options),
   })
+}
+
+function checkSoak({ natsServer }: RunOptions, plan: Plan, rate: number): void {
+  if (natsServer !== undefined) throw new UsageError('--soak cannot be combined with --nats-server')
+  const most = Math.floor((1000 * soakRecordsMax) / plan.workload.durationMs)
+  if (rate > most)
+    throw new UsageError(
+      `--rate must be at most ${most} for a soak test of this length, not ${rate}, because it can check only ${soakRecordsMax} records`,
+    )
+  if (spawnSync('kcat', ['-V'], { timeout: versionTimeoutMs }).status !== 0)
+    throw new UsageError(
+      '--soak needs the Kafka client kcat; install it, for example with apt or brew',
+    )
 }
 
 /** Checks the value of `--nats-server`, and returns a function that starts the servers. */
@@ -106,7 +129,10 @@ function replayOf(options: RunOptions): RunReport['replay'] {
   const { plan, nodes, minutes, faults, seed, rate, natsServer } = options
   const fabric = natsServer === undefined ? [] : ['--nats-server', natsServer]
   const drawn = ['--seed', seed, '--nodes', nodes, '--minutes', minutes, '--faults', faults]
-  const chosen = plan === undefined ? drawn : ['--plan', plan]
+  const chosen = [
+    ...(options.soak ? ['--soak'] : []),
+    ...(plan === undefined ? drawn : ['--plan', plan]),
+  ]
   return {
     command: shellLine(['npx', 'quorate', 'chaos', 'run', ...chosen, ...fabric, '--rate', rate]),
     explanation:
@@ -118,10 +144,11 @@ function replayOf(options: RunOptions): RunReport['replay'] {
 function drawnPlan(options: RunOptions): Plan {
   const nodes = wholeNumber('--nodes', options.nodes, 3, 5)
   if (nodes === 4) throw new UsageError('--nodes must be 3 or 5, not 4')
-  return drawProcessPlan({
+  const [draw, most] = options.soak ? [drawSoakPlan, soakMinutesMax] : [drawProcessPlan, minutesMax]
+  return draw({
     seed: wholeNumber('--seed', options.seed, 0, seedMax),
     nodes: nodes as 3 | 5,
-    durationMs: 60_000 * wholeNumber('--minutes', options.minutes, 1, minutesMax),
+    durationMs: 60_000 * wholeNumber('--minutes', options.minutes, 1, most),
     partitions,
     faults: faultsOf(options.faults),
     fabric: options.natsServer !== undefined,
@@ -241,12 +268,18 @@ interface WrittenFiles {
 export function reportLines(report: ChaosRunReport, files: WrittenFiles): string[] {
   const { faults, skipped, violations, longestGap: gap } = report
   const rows = Object.entries(faults).map(([fault, times]) => ({ fault, times }))
+  const levels = (report.soak?.levels ?? []).map(({ node, name, before, after, worst }) => {
+    const [early, late] = [before, after].map((value) => (Number.isNaN(value) ? '-' : value))
+    return { node, measure: name, early, late, highest: worst }
+  })
   return [
     `${report.nodes} nodes, ${counted(report.minutes, 'minute')}, ${report.rate} records/s, seed ${report.seed}`,
     `sends: ${report.acked} acked, ${report.unknown} unknown, ${report.failed} not stored`,
     `read: ${counted(report.read, 'record')}`,
     `longest time in which a partition acknowledged nothing: ${gap.ms} ms, starting at ${gap.fromMs} ms`,
     ...(rows.length === 0 ? [] : [table(rows)]),
+    ...(levels.length === 0 ? [] : [table(levels)]),
+    ...soakFacts(report).map(([name, value]) => `${name}: ${value}`),
     ...Object.entries(skipped).map(([fault, why]) => `skipped ${fault}: ${why}`),
     ...(files.history === undefined
       ? []

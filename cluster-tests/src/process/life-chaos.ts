@@ -3,9 +3,13 @@
 // lost or duplicated, a node's memory, open files or disk usage grow, or deleted topics leave
 // anything behind.
 import { parseArgs } from 'node:util'
+import {
+  type AllowedGrowth,
+  levelsOf,
+  risen,
+} from '@quorate/laboratory/self-test/processes/usage-levels'
 import { LifeRun, lasting } from './life-run.ts'
 import { RoundsReport } from './process-report.ts'
-import { type AllowedGrowth, levelsOf, risen } from './usage-levels.ts'
 import { wholeNumber } from './whole-number.ts'
 
 export const lifeUsage = `usage: npm run chaos -- life [--minutes M] [--seed S]

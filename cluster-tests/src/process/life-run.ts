@@ -5,6 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { keyedRandom } from '@quorate/actors'
 import type { Client } from '@quorate/client'
+import type { UsageSample } from '@quorate/laboratory/self-test/processes/usage-levels'
 import {
   complete,
   LiveLog,
@@ -22,7 +23,6 @@ import {
   usageOf,
 } from './node-usage.ts'
 import { RemadeName } from './remade-name.ts'
-import type { UsageSample } from './usage-levels.ts'
 
 /** The events that happen to nodes. `move` is listed twice to make it twice as frequent. */
 const events = ['terminate', 'move', 'kill', 'move', 'replace', 'rebalance'] as const

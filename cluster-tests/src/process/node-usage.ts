@@ -1,7 +1,8 @@
 // Measures a node process's memory, open files, disk usage and replica folders. It needs Linux.
-// usage-levels.ts decides whether they grow.
-import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from 'node:fs'
+// The laboratory's usage-levels.ts decides whether they grow.
+import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { bytesBelow } from '@quorate/laboratory/self-test/processes/node-metrics'
 import { type LocalNode, waitUntil } from 'quorate/laboratory'
 
 export interface NodeUsage {
@@ -27,8 +28,6 @@ export const memoryArguments: readonly string[] = [
 ]
 
 const kib = 1024
-/** The size of the blocks that `stat` counts. */
-const blockBytes = 512
 
 export function residentBytesOf({ pid }: LocalNode): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8')
@@ -77,13 +76,4 @@ export async function memoryInUse(node: LocalNode): Promise<MemoryInUse> {
 
 function namesIn(folder: string): string[] {
   return existsSync(folder) ? readdirSync(folder) : []
-}
-
-/** Returns the disk usage below a path. It tolerates files that vanish during the scan. */
-function bytesBelow(path: string): number {
-  const found = statSync(path, { throwIfNoEntry: false })
-  if (found === undefined) return 0
-  const own = found.blocks * blockBytes
-  if (!found.isDirectory()) return own
-  return readdirSync(path).reduce((sum, name) => sum + bytesBelow(join(path, name)), own)
 }

@@ -65,6 +65,25 @@ test(
   },
 )
 
+test(
+  'a soak test completes every kind of call on a secure cluster with a damaged node, and plots the usage of each node',
+  needs('kafka-clients'),
+  async () => {
+    const { folder, run, leftBehind } = chaosIn(7_000, steps.slice(0, 1))
+    const { exitCode, stdout, stderr } = await run(['--soak', '--report', 'run.html'])
+    expect(exitCode, `${stderr}\n${stdout}`).toBe(0)
+    const { soak, faults } = JSON.parse(stdout)
+    expect(faults).toEqual({ flip: 1 })
+    const calls = Object.values<{ succeeded: number }>(soak.calls)
+    expect(calls.filter(({ succeeded }) => succeeded > 0)).toHaveLength(6)
+    expect(soak.isGrowthChecked).toBe(false)
+    expect(reportText(join(folder, 'run.html'))).toMatch(
+      /Resident memory .* n3 early.* Open files .* Disk usage .* Mean commit latency .* Growth not checked/,
+    )
+    expect(leftBehind()).toEqual([])
+  },
+)
+
 test('a node that ends by itself is a violation; Ctrl-C ends the faults, what has happened is judged, and nothing is left behind', async () => {
   const { folder, scratch, run, command, leftBehind } = chaosIn(600_000, late)
   const running = run(['--report', 'run.html'])
@@ -124,6 +143,7 @@ function chaosIn(durationMs: number, planned: Plan['steps']) {
     // Node.js keeps its compile cache there too.
     ...readdirSync(scratch).filter((name) => name.startsWith('quorate-')),
     ...processesOf('server start', scratch),
+    ...processesOf('kcat', scratch),
     ...(existsSync('/proc/mounts') ? mountsBelow(scratch) : []),
   ]
   const command = () => processesOf('chaos run --plan', folder)[0]!.pid

@@ -3,13 +3,14 @@
 // clients, and all record into one history.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Client } from '@quorate/client'
+import { type Client, type CreateTopicOptions, OffsetOutOfRangeError } from '@quorate/client'
 import type { HistoryTopic } from '../../simulator/history/event.ts'
 import { HistoryRecorder } from '../../simulator/history/recorder.ts'
 import { LiveLog } from './live-log.ts'
 import type { LocalCluster } from './local-cluster.ts'
 import { PacedProducers } from './paced-producers.ts'
 import { RecordedReader } from './recorded-reader.ts'
+import { waitUntil } from './wait-until.ts'
 
 export interface ChaosLoadOptions {
   readonly topic: string
@@ -20,11 +21,15 @@ export interface ChaosLoadOptions {
   readonly producers: number
   readonly valueBytes: number
   readonly seed: number
+  /** The topic's retention. By default, all records are kept. */
+  readonly expiry?: Pick<CreateTopicOptions, 'retention' | 'segmentTime'> | undefined
 }
 
 const readers = 2
+const catchUpTimeoutMs = 60_000
 
 export class ChaosLoad {
+  readonly topicId: number
   readonly history: HistoryRecorder
   readonly producers: PacedProducers
   readonly log: LiveLog
@@ -35,8 +40,14 @@ export class ChaosLoad {
   #followed: Promise<unknown> = Promise.resolve()
   #finalRecords = 0
 
-  private constructor(writing: readonly Client[], reading: Client, options: ChaosLoadOptions) {
+  private constructor(
+    writing: readonly Client[],
+    reading: Client,
+    options: ChaosLoadOptions,
+    topicId: number,
+  ) {
     const { topic, partitions, seed } = options
+    this.topicId = topicId
     this.#reading = reading
     this.#topic = { topic, partitions, dense: true }
     this.history = new HistoryRecorder({
@@ -44,7 +55,7 @@ export class ChaosLoad {
       seed,
       topics: [this.#topic],
       idempotent: true,
-      retention: false,
+      retention: options.expiry !== undefined,
     })
     this.log = new LiveLog(partitions)
     this.producers = new PacedProducers(writing, options, this.history, this.log)
@@ -63,8 +74,8 @@ export class ChaosLoad {
     const { topic, partitions, replicas } = options
     // Segments are small, so that there are several files of each kind to damage.
     const shape = { partitions, replicas, segmentBytes, retention: 'unlimited' } as const
-    await reading.admin.createTopic(topic, shape)
-    return new ChaosLoad([first, second], reading, options)
+    const { topicId } = await reading.admin.createTopic(topic, { ...shape, ...options.expiry })
+    return new ChaosLoad([first, second], reading, options, topicId)
   }
 
   /** The number of records that all readers have read, including the final reader. */
@@ -85,11 +96,34 @@ export class ChaosLoad {
   /** Stops the load. Resolves when every send has settled and the final read is complete. */
   async finish(): Promise<void> {
     await this.producers.stop()
-    this.#following.abort()
-    await this.#followed
-    const last = this.#reader('last')
-    await last.readAll()
-    this.#finalRecords = last.records
+    const { retention } = this.history.header
+    try {
+      if (retention) await this.#catchUp()
+    } finally {
+      this.#following.abort()
+      await this.#followed
+    }
+    // Retention can overtake the final read. The load has stopped, so that happens only until the topic is empty.
+    for (;;) {
+      const last = this.#reader('last')
+      try {
+        return await last.readAll()
+      } catch (error) {
+        if (!retention || !(error instanceof OffsetOutOfRangeError)) throw error
+      } finally {
+        this.#finalRecords += last.records
+      }
+    }
+  }
+
+  /** Waits until each reader has read every offset. The final read cannot check what retention has deleted. */
+  async #catchUp(): Promise<void> {
+    const ends = await this.#reading.admin.offsets(this.#topic.topic, { at: 'latest' })
+    const stored = ends.reduce((sum, { offset }) => sum + offset, 0)
+    const haveAll = (): boolean => this.#readers.every(({ records }) => records >= stored)
+    await waitUntil(`each reader has all ${stored} records`, haveAll, {
+      timeoutMs: catchUpTimeoutMs,
+    })
   }
 
   #reader(process: string): RecordedReader {

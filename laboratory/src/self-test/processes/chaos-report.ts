@@ -3,11 +3,14 @@
 import { type Anomaly, isFatal } from '../../simulator/history/anomaly.ts'
 import type { FaultName } from '../../simulator/plan/fault-table.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
+import type { Fact } from '../../simulator/report/model.ts'
 import type { ChaosLoad } from './chaos-load.ts'
 import type { DamagedRange } from './file-damage.ts'
 import type { OwnEnd } from './node-keeper.ts'
 import type { Gap } from './paced-producers.ts'
 import type { AppliedFault } from './process-faults.ts'
+import { activities, type SoakActivity, type SoakCalls } from './soak-load.ts'
+import { judgedMinutesMin, type SoakUsage } from './soak-usage.ts'
 
 export interface ChaosRunProgress {
   readonly phase: 'starting' | 'faults' | 'healing' | 'reading' | 'stopping'
@@ -54,6 +57,8 @@ export interface ChaosRunReport {
   readonly anomalies: readonly Anomaly[]
   /** Everything that fails the run: fatal anomalies, and problems with nodes, replicas and files. */
   readonly violations: readonly string[]
+  /** The additional results of a soak test. */
+  readonly soak?: SoakUsage & { readonly calls: SoakCalls }
 }
 
 export interface ChaosFacts {
@@ -97,6 +102,19 @@ export function chaosReport(facts: ChaosFacts): ChaosRunReport {
     anomalies,
     violations: [...fatal, ...facts.problems, ...ended],
   }
+}
+
+/** Describes the additional results of a soak test, for the terminal and for the HTML report. */
+export function soakFacts({ soak }: ChaosRunReport): Fact[] {
+  if (soak === undefined) return []
+  const calls = Object.entries(soak.calls).map(
+    ([name, { made, succeeded }]): Fact => [
+      activities[name as SoakActivity].title,
+      `${succeeded} of ${made} succeeded`,
+    ],
+  )
+  if (soak.isGrowthChecked) return calls
+  return [...calls, ['Growth', `not checked, because that needs ${judgedMinutesMin} minutes`]]
 }
 
 function timesOf(struck: readonly AppliedFault[]): Record<string, number> {

@@ -1,7 +1,7 @@
 // Orchestrates one chaos run on real processes. It starts a cluster behind proxies, puts it under
 // load (chaos-load.ts) and carries out a fault plan (process-faults.ts). Then it ends all faults,
 // waits for the cluster to recover, reads everything back, and checks the history, the replicas and
-// the files.
+// the files. A soak test adds further work (soak-load.ts), and watches the nodes' resources (soak-usage.ts).
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { keyedRandom } from '@quorate/actors'
@@ -20,9 +20,12 @@ import { LinkFaults } from './link-faults.ts'
 import { readyTimeoutMs, temporaryFolder } from './local-cluster.ts'
 import type { LocalNode } from './local-node.ts'
 import { NodeKeeper } from './node-keeper.ts'
-import { PlannedCluster } from './planned-cluster.ts'
+import { scrape } from './node-metrics.ts'
+import { adminCredentialsIn, PlannedCluster } from './planned-cluster.ts'
 import { type AppliedFault, ProcessFaults } from './process-faults.ts'
 import { type ProcessReport, processReport } from './process-report.ts'
+import { SoakLoad, soakRetention, soakTopics } from './soak-load.ts'
+import { growthOf, type SoakUsage, UsageSampler } from './soak-usage.ts'
 
 export interface ChaosRunOptions {
   readonly plan: Plan
@@ -32,6 +35,8 @@ export interface ChaosRunOptions {
   readonly disks: boolean
   /** Starts the fabric over which the nodes run, with its files in `folder`. By default they have direct links. */
   readonly fabric?: ((folder: string, nodes: readonly string[]) => Promise<ChaosFabric>) | undefined
+  /** Whether the run is a soak test. It then needs kcat, and cannot have a fabric. */
+  readonly soak?: boolean
   /** Whether to keep the directory with the data and logs after the run. */
   readonly keep: boolean
   /** Whether to describe the run for an HTML report. */
@@ -58,7 +63,9 @@ const diskBaseBytes = 640 * mebibyte
 /** The disk space that a record takes in the WAL and a segment, apart from its value. */
 const recordOverheadBytes = 400
 /** Nodes scrub often, so that they soon find damage that they did not notice at startup. */
-const checkedSoon = ['--scrub-cycle-ms', '3000', '--scrub-bytes-per-second', String(64 * mebibyte)]
+const scrubCycleMs = { usual: 3_000, soak: 20_000 }
+/** The disks of a soak test have room for the records of this period, which is several times its retention. */
+const soakStoredMs = 15 * 60_000
 const serveTimeoutMs = 60_000
 const repairTimeoutMs = 60_000
 
@@ -70,6 +77,7 @@ export class ChaosRun {
   #cluster: PlannedCluster | undefined
   #fabric: ChaosFabric | undefined
   #load: ChaosLoad | undefined
+  #soak: SoakLoad | undefined
   #faults: ProcessFaults | undefined
   #keeper: NodeKeeper | undefined
   #phase: ChaosRunProgress['phase'] = 'starting'
@@ -108,6 +116,7 @@ export class ChaosRun {
         summary,
         history,
         nodes: this.#processesOf(cluster),
+        topicId: parts.load.topicId,
         changes: parts.keeper.changes,
         ...times,
       }
@@ -129,13 +138,16 @@ export class ChaosRun {
       active: this.#faults?.active ?? 0,
       nodesUp: nodes.filter(({ running }) => running).length,
       nodes: nodes.length,
-      violations: (this.#load?.log.contradictions ?? 0) + this.#problems.length,
+      violations:
+        (this.#load?.log.contradictions ?? 0) +
+        this.#problems.length +
+        (this.#soak?.problems.length ?? 0),
     }
   }
 
   async #start(): Promise<PlannedCluster> {
-    const { plan, rate, disks, fabric } = this.#options
-    const records = (rate * plan.workload.durationMs) / 1000
+    const { plan, rate, disks, fabric, soak = false } = this.#options
+    const records = (rate * (soak ? soakStoredMs : plan.workload.durationMs)) / 1000
     const recordsBytes = records * (plan.workload.valueBytes + recordOverheadBytes)
     const sizeBytes = Math.ceil(diskBaseBytes + recordsBytes)
     for (let number = 1; disks && number <= plan.nodes; number += 1) {
@@ -149,7 +161,13 @@ export class ChaosRun {
       ...(this.#fabric === undefined ? { proxies: true } : { fabric: this.#fabric }),
       folder: this.#folder,
       dataOf: (id) => join(this.#disks.get(id)?.folder ?? this.#folder, id),
-      arguments: [...checkedSoon, '--disk-reserve-bytes', String(diskReserveBytes)],
+      secure: soak,
+      kafka: soak,
+      arguments: [
+        ...['--scrub-cycle-ms', String(scrubCycleMs[soak ? 'soak' : 'usual'])],
+        ...['--scrub-bytes-per-second', String(64 * mebibyte)],
+        ...['--disk-reserve-bytes', String(diskReserveBytes)],
+      ],
     })
     this.#cluster = cluster
     for (const node of cluster.nodes) node.start()
@@ -164,25 +182,38 @@ export class ChaosRun {
     return cluster
   }
 
+  get #topics(): string[] {
+    return [topic, ...(this.#options.soak ? soakTopics : [])]
+  }
+
   #processesOf(cluster: PlannedCluster): LocalNode[] {
     return [...cluster.nodes, ...(this.#fabric?.servers ?? [])]
   }
 
   /** Runs the load and the faults until the time is up, and then undoes all faults. */
   async #carryOut(cluster: PlannedCluster, client: Client): Promise<Parts> {
-    const { plan, rate, signal, told } = this.#options
+    const { plan, rate, signal, told, soak } = this.#options
     const random = keyedRandom(`chaos/${plan.seed}`)
     const { partitions, replicas, producers, valueBytes } = plan.workload
     const shape = { topic, partitions, replicas, rate, producers, valueBytes, seed: plan.seed }
-    const load = await ChaosLoad.create(cluster, shape)
+    const load = await ChaosLoad.create(cluster, {
+      ...shape,
+      expiry: soak ? soakRetention : undefined,
+    })
     this.#load = load
+    this.#soak = soak ? await SoakLoad.create(cluster, client) : undefined
+    const credentials = soak ? adminCredentialsIn(cluster.folder) : undefined
     const disks = new DiskFaults(this.#disks, random)
     const keeper = new NodeKeeper(this.#processesOf(cluster), disks)
     this.#keeper = keeper
     const view = new ObservedCluster(cluster, client, topic)
     const damageable: DamageableCluster = {
-      node: (id) => cluster.node(id),
-      mustBeWhole: () => mustBeComplete(cluster, client, [topic]),
+      node: (id) => {
+        const node = cluster.node(id)
+        const metric = async (name: string) => (await scrape(node.http, credentials))(name)
+        return { data: node.data, ended: () => node.ended(), metric }
+      },
+      mustBeWhole: () => mustBeComplete(cluster, client, this.#topics),
       damageCount: async (id) => {
         const { nodes } = await client.admin.clusterStatus()
         const found = nodes.find(({ node }) => node === id)
@@ -195,26 +226,33 @@ export class ChaosRun {
     const faults = new ProcessFaults({ view, keeper, links, files, disks, fabric, told })
     this.#faults = faults
     await view.start()
+    await this.#soak?.start()
     keeper.start()
     load.start()
     this.#loadedMs = performance.now()
     this.#phase = 'faults'
     faults.schedule(plan.steps)
-    await timeOrSignal(plan.workload.durationMs, signal)
+    const { durationMs } = plan.workload
+    const sampler =
+      credentials === undefined
+        ? undefined
+        : new UsageSampler(cluster.nodes, credentials, durationMs)
+    await timeOrSignal(durationMs, signal)
+    const usage = sampler?.stop()
     this.#phase = 'healing'
     await faults.heal()
     const healedMs = performance.now()
     await view.stop()
-    return { load, keeper, files, faults, healedMs }
+    return { load, keeper, files, faults, healedMs, usage }
   }
 
   async #judge(
     cluster: PlannedCluster,
     client: Client,
-    { load, keeper, files }: Parts,
+    { load, keeper, files, usage }: Parts,
   ): Promise<void> {
     const problem = (error: unknown): void => void this.#problems.push(String(error))
-    await complete(cluster, client, [topic]).catch(problem)
+    await complete(cluster, client, this.#topics).catch(problem)
     // The load is still running, and a recovered cluster must accept it in every partition.
     const wholeMs = performance.now()
     const served = () => load.producers.servedSince(wholeMs)
@@ -223,23 +261,33 @@ export class ChaosRun {
       .catch(problem)
     this.#phase = 'reading'
     await load.finish().catch(problem)
+    await this.#soak?.finish().catch(problem)
+    await this.#soak?.close()
+    if (usage !== undefined) {
+      const nodes = cluster.nodes.map(({ id }) => id)
+      const restarted = keeper.changes.map(({ node }) => node)
+      this.#problems.push(...growthOf(usage, nodes, restarted))
+    }
     const repaired = () => files.isRepaired()
     await cluster
       .waitUntil('all damage is repaired', repaired, { timeoutMs: repairTimeoutMs })
       .catch(problem)
     const equal = async () => {
-      const found = differences(
-        await cluster.describe(client, topic),
-        this.#options.plan.workload.replicas,
-      )
-      if (found.length > 0) throw new Error(found.join('\n'))
+      for (const name of this.#topics) {
+        const described = await cluster.describe(client, name)
+        const found = differences(described, described.replicas)
+        if (found.length > 0) throw new Error(`${name}: ${found.join('\n')}`)
+      }
       return true
     }
     await cluster.waitUntil('all replicas are equal', equal).catch(problem)
     keeper.stop()
   }
 
-  #outcome({ load, keeper, files, faults }: Parts, wallMs: number): Omit<ChaosOutcome, 'page'> {
+  #outcome(
+    { load, keeper, files, faults, usage }: Parts,
+    wallMs: number,
+  ): Omit<ChaosOutcome, 'page'> {
     const { plan, rate, keep } = this.#options
     const report = chaosReport({
       plan,
@@ -250,15 +298,21 @@ export class ChaosRun {
       damaged: files.ranges,
       struck: faults.struck,
       skipped: faults.skipped,
-      problems: this.#problems,
+      problems: [...this.#problems, ...(this.#soak?.problems ?? [])],
       anomalies: checkHistory(load.history),
     })
-    return { report, history: load.history, folder: keep ? this.#folder : undefined }
+    const soak = usage && this.#soak && { soak: { calls: this.#soak.calls, ...usage } }
+    return {
+      report: { ...report, ...soak },
+      history: load.history,
+      folder: keep ? this.#folder : undefined,
+    }
   }
 
   /** Stops the nodes and removes their disks, however the run ended. */
   async #clean(): Promise<void> {
     this.#keeper?.stop()
+    await this.#soak?.close()
     await this.#cluster?.stopNodes()
     await this.#fabric?.stop()
     for (const [id, disk] of this.#disks) {
@@ -278,6 +332,7 @@ interface Parts {
   readonly faults: ProcessFaults
   /** When all faults were undone, by `performance.now()`. */
   readonly healedMs: number
+  readonly usage: SoakUsage | undefined
 }
 
 function timeOrSignal(ms: number, signal: AbortSignal): Promise<void> {

@@ -25,6 +25,8 @@ export interface CommandOptions {
   readonly onLine?: (line: string) => void
   /** After this time, the process is killed and the call rejects. Defaults to 30,000. */
   readonly timeoutMs?: number
+  /** Whether the process gets its own process group, so that a terminal's Ctrl-C does not reach it. Defaults to false. */
+  readonly detached?: boolean
 }
 
 export function quorate(
@@ -34,14 +36,37 @@ export function quorate(
   return runCommand(process.execPath, [quorateScript, ...args], options)
 }
 
+/**
+ * Runs the `quorate` command, or that of another version if `script` is given. Rejects unless it exits with 0.
+ * The command ignores the addresses in the user's environment, which belong to another cluster.
+ */
+export async function succeed(
+  args: readonly string[],
+  { script = quorateScript, ...options }: CommandOptions & { readonly script?: string } = {},
+): Promise<void> {
+  const { exitCode, stdout, stderr } = await runCommand(process.execPath, [script, ...args], {
+    environment: { QUORATE_SERVER: '', QUORATE_FABRIC: '' },
+    ...options,
+  })
+  if (exitCode !== 0) throw new Error(`quorate ${args.join(' ')}: ${stderr}${stdout}`)
+}
+
 export function runCommand(
   file: string,
   args: readonly string[],
-  { input = '', environment = {}, folder, timeoutMs = 30_000, onLine }: CommandOptions = {},
+  {
+    input = '',
+    environment = {},
+    folder,
+    timeoutMs = 30_000,
+    onLine,
+    detached = false,
+  }: CommandOptions = {},
 ): Promise<CommandResult> {
   return new Promise((resolve, reject) => {
     const child = spawn(file, args, {
       stdio: ['pipe', 'pipe', 'pipe'],
+      detached,
       // The user's own credentials are for another cluster than the one under test.
       env: { ...process.env, QUORATE_CREDENTIALS: '', ...environment },
       ...(folder === undefined ? {} : { cwd: folder }),

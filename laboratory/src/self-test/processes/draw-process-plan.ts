@@ -34,6 +34,9 @@ export interface DrawOptions {
 const firstMs = 2_000
 /** The gaps between the start of one fault and the start of the next. */
 const gapsMs: readonly number[] = [500, 1_500, 3_000, 4_000, 6_000]
+const soakGapsMs: readonly number[] = [30_000, 45_000, 60_000, 75_000, 90_000]
+/** The values of a soak test are large, so that caches fill and WAL files are reused early in the run. */
+const soakValueBytes = 2_000
 
 const lastingMs: Readonly<Record<FaultWord, readonly number[]>> = {
   kill: [0, 200, 1_000, 3_000],
@@ -62,12 +65,30 @@ export function drawProcessPlan(options: DrawOptions): Plan {
   return { version: 1, seed, nodes, settings, workload, steps: drawSteps(options) }
 }
 
-function drawSteps({ seed, durationMs, partitions, faults, fabric }: DrawOptions): Step[] {
+/**
+ * Generates the fault plan of a soak test, which has a fault about every minute. No fault ends the process of the first
+ * node, because a restart would hide a leak.
+ */
+export function drawSoakPlan(options: DrawOptions): Plan {
+  const plan = drawProcessPlan({ ...options, faults: [] })
+  const random = keyedRandom(`soak/${options.seed}`)
+  const ending: readonly string[] = [...faultWords.kill, ...faultWords.damage, 'full-disk']
+  const steps = drawSteps(options, soakGapsMs).map((step) => {
+    if (!ending.includes(step.fault)) return step
+    return { ...step, target: `node:${1 + random.integer('node', options.nodes - 1)}` }
+  })
+  return { ...plan, workload: { ...plan.workload, valueBytes: soakValueBytes }, steps }
+}
+
+function drawSteps(
+  { seed, durationMs, partitions, faults, fabric }: DrawOptions,
+  gaps = gapsMs,
+): Step[] {
   const menus = fabric === true ? fabricFaultWords : faultWords
   const random = keyedRandom(`processes/${seed}`)
   const steps: Step[] = []
   let turn: FaultWord[] = []
-  for (let atMs = firstMs; faults.length > 0; atMs += pick(random, 'gap', gapsMs)) {
+  for (let atMs = firstMs; faults.length > 0; atMs += pick(random, 'gap', gaps)) {
     if (turn.length === 0) turn = shuffled(random, faults)
     const word = turn.pop()!
     const forMs = pick(random, 'for', lastingMs[word])

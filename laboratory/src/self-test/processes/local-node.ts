@@ -2,6 +2,7 @@
 // process, and reads its log and metrics.
 import { spawn } from 'node:child_process'
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs'
+import { scrape } from './node-metrics.ts'
 import { disownProcess, isRunning, ownProcess, signalProcess } from './own-processes.ts'
 import { waitUntil } from './wait-until.ts'
 
@@ -127,12 +128,7 @@ export class LocalNode implements NodePlace {
 
   /** Returns the sum of a metric over all its labels, or undefined if the node does not report it. */
   async metric(name: string): Promise<number | undefined> {
-    const text = await (await fetch(`http://${this.http}/metrics`)).text()
-    const values = text
-      .split('\n')
-      .filter((line) => line.startsWith(`${name} `) || line.startsWith(`${name}{`))
-      .map((line) => Number(line.slice(line.lastIndexOf(' ') + 1)))
-    return values.length === 0 ? undefined : values.reduce((sum, value) => sum + value, 0)
+    return (await scrape(this.http))(name)
   }
 
   #logLines(): string[] {

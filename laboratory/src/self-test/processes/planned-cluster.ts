@@ -10,9 +10,9 @@ import { freePorts } from '@quorate/node/mesh/free-ports.io'
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { newPlan } from '@quorate/node/storage/folder/plan'
 import { formatNode } from '@quorate/node/storage/offline/format'
-import { type CommandResult, quorate, quorateScript, runCommand } from './command.ts'
+import { type CommandResult, quorate, quorateScript, succeed } from './command.ts'
 import { FabricClients } from './fabric-clients.ts'
-import { LocalCluster, readyTimeoutMs, temporaryFolder } from './local-cluster.ts'
+import { LocalCluster, temporaryFolder } from './local-cluster.ts'
 import { LocalNode } from './local-node.ts'
 import { type ProxyMode, TcpProxy } from './tcp-proxy.ts'
 
@@ -23,6 +23,11 @@ export interface PlannedOptions {
   readonly proxies?: boolean
   /** Whether each node serves Kafka clients, on a free port that has no proxy. Defaults to false. */
   readonly kafka?: boolean
+  /**
+   * Whether the cluster requires TLS and logins. Defaults to false. `connect` then logs in as an administrator, but the
+   * methods that run commands or read metrics do not. It cannot be combined with `fabric`.
+   */
+  readonly secure?: boolean
   /** Node.js command-line options for the node processes, such as `--cpu-prof`. */
   readonly runtimeArguments?: readonly string[]
   /** Additional `server start` options for all nodes. */
@@ -65,6 +70,8 @@ export class PlannedCluster extends LocalCluster {
   readonly #fabricClients = new FabricClients()
   /** The number of data directories created for added and replaced nodes. */
   #laterFolders = 0
+  /** Resolves when the administrator of a secure cluster exists. The first client creates that user. */
+  #adminAdded: Promise<void> | undefined
 
   private constructor(
     folder: string,
@@ -103,8 +110,8 @@ export class PlannedCluster extends LocalCluster {
       data: options.dataOf?.(`n${index + 1}`) ?? join(folder, `n${index + 1}`),
     }))
     mkdirSync(folder, { recursive: true })
-    if (options.script === undefined) formatAll(folder, homes)
-    else await formatAllWith(options.script, folder, homes)
+    if (options.script === undefined && !options.secure) formatAll(folder, homes)
+    else await formatAllWith(options, folder, homes)
     const proxies = await startProxies(options.proxies === true, homes)
     const nodes = homes.map((home) => {
       const logFile = join(folder, `${home.id}.log`)
@@ -223,7 +230,17 @@ export class PlannedCluster extends LocalCluster {
     await this.doorOf(id).set(mode)
   }
 
-  protected override open(servers: readonly string[], options: ConnectOptions): Promise<Client> {
+  protected override async open(
+    servers: readonly string[],
+    options: ConnectOptions,
+  ): Promise<Client> {
+    if (this.#options.secure) {
+      const credentials = adminCredentialsIn(this.folder)
+      const files = ['--plan', this.planFile, '--out', credentials]
+      this.#adminAdded ??= succeed(['user', 'add', 'admin', '--role', 'admin', ...files])
+      await this.#adminAdded
+      return super.open(servers, { ...options, credentials })
+    }
     if (this.#options.fabric === undefined) return super.open(servers, options)
     return this.#fabricClients.connect(servers, options)
   }
@@ -251,6 +268,11 @@ function planIn(folder: string): string {
   return join(folder, 'plan.json')
 }
 
+/** Returns the credentials file of a secure cluster's administrator. It exists once a client has connected. */
+export function adminCredentialsIn(folder: string): string {
+  return join(folder, 'admin.json')
+}
+
 /** Does what `server format` does, without starting a process for the plan and for each node. */
 function formatAll(folder: string, homes: readonly Home[]): void {
   const nodes = homes.map(({ id, listen }) => ({ id, address: listen }))
@@ -262,26 +284,19 @@ function formatAll(folder: string, homes: readonly Home[]): void {
   }
 }
 
-/** Formats with the `quorate` script of another version, whose files may have another format. */
+/** Formats with the `quorate` command, which a secure cluster and the files of another version need. */
 async function formatAllWith(
-  script: string,
+  { script = quorateScript, secure }: PlannedOptions,
   folder: string,
   homes: readonly Home[],
 ): Promise<void> {
   const plan = planIn(folder)
   const addresses = homes.map(({ listen }) => listen).join(',')
-  await succeed(['server', 'format', '--new-plan', plan, '--nodes', addresses], script)
+  const flags = ['--nodes', addresses, ...(secure ? ['--secure'] : [])]
+  await succeed(['server', 'format', '--new-plan', plan, ...flags], { script })
   for (const { id, data } of homes) {
-    await succeed(['server', 'format', '--plan', plan, '--node', id, '--data', data], script)
+    await succeed(['server', 'format', '--plan', plan, '--node', id, '--data', data], { script })
   }
-}
-
-async function succeed(args: readonly string[], script = quorateScript): Promise<void> {
-  const words = [script, ...args]
-  const { exitCode, stderr } = await runCommand(process.execPath, words, {
-    timeoutMs: readyTimeoutMs,
-  })
-  if (exitCode !== 0) throw new Error(`quorate ${args.join(' ')}: ${stderr}`)
 }
 
 async function startProxies(wanted: boolean, homes: readonly Home[]): Promise<Proxies> {

@@ -1,6 +1,7 @@
 // Describes a chaos run on real processes for an HTML report. Elections come from the logs of the nodes,
 // crashes and restarts from the node keeper, and outcomes from the history.
 import { readFileSync } from 'node:fs'
+import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { isJsonObject } from '@quorate/node/text/shown-json'
 import type { HistoryRecorder } from '../../simulator/history/recorder.ts'
 import { faultTable } from '../../simulator/plan/fault-table.ts'
@@ -9,17 +10,20 @@ import { lengthText } from '../../simulator/report/markup.ts'
 import type { ReportedViolation, RunReport } from '../../simulator/report/model.ts'
 import { runLane, TimelineRecorder } from '../../simulator/report/recorder.ts'
 import { anomalyViolation, recordOutcomes } from '../history/from-history.ts'
-import type { ChaosRunReport } from './chaos-report.ts'
+import { type ChaosRunReport, soakFacts } from './chaos-report.ts'
 import type { NodeChange } from './node-keeper.ts'
+import { usagePlots } from './soak-usage.ts'
 
 /** The parts of a report that follow from the run. The command that started it adds the others. */
-export type ProcessReport = Pick<RunReport, 'violations' | 'facts' | 'timeline'>
+export type ProcessReport = Pick<RunReport, 'violations' | 'facts' | 'timeline' | 'plots'>
 
 /** All times are those of `performance.now()`. */
 export interface ProcessRun {
   readonly summary: ChaosRunReport
   readonly history: HistoryRecorder
   readonly nodes: readonly { readonly id: string; readonly logFile: string }[]
+  /** The id of the topic whose leaders are shown. */
+  readonly topicId: number
   readonly changes: readonly NodeChange[]
   /** When the load began, when the faults were undone, and when the checks of the running cluster ended. */
   readonly loadedMs: number
@@ -48,7 +52,8 @@ export function processReport(run: ProcessRun): ProcessReport {
   recorder.add({ kind: 'note', lane: runLane, atMs: healedMs, label: 'faults end' })
   const history = { events: run.history.events, originMs: loadedMs, laneOf }
   recordOutcomes(recorder, history)
-  const timeline = recorder.finish(endMs, () => topicName)
+  const shownIndex = topicIndexOf(run.topicId)
+  const timeline = recorder.finish(endMs, (id) => (id === shownIndex ? topicName : undefined))
   const lanes = timeline.lanes.toSorted((a, b) =>
     a.role === 'client' && b.role === 'client' ? a.name.localeCompare(b.name, 'en') : 0,
   )
@@ -63,7 +68,9 @@ export function processReport(run: ProcessRun): ProcessReport {
   const violations = summary.violations.map(
     (text) => anomalyViolation(text, summary.anomalies, history) ?? otherViolation(text),
   )
-  return { violations, facts: factsOf(summary), timeline: { ...timeline, lanes } }
+  const facts = [...factsOf(summary), ...soakFacts(summary)]
+  const plots = summary.soak === undefined ? [] : usagePlots(summary.soak)
+  return { violations, facts, plots, timeline: { ...timeline, lanes } }
 }
 
 function laneOf(process: string): string {

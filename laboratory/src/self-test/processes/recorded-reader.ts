@@ -65,6 +65,10 @@ export class RecordedReader {
 
   /** Performs the final read, from the first offset to the end. Rejects if reading fails. */
   async readAll(): Promise<void> {
+    if (this.#recorder.header.retention) {
+      const starts = await this.#client.admin.offsets(this.#topic.topic, { at: 'earliest' })
+      for (const { partition, offset } of starts) this.#next.set(partition, offset)
+    }
     const from = { offsets: new Map(this.#next) }
     const assign = this.#assign(true)
     const described = topic(this.#topic.topic, { codec: 'text' })

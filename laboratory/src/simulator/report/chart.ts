@@ -33,7 +33,7 @@ const paddingPixels = 6
 const columnsMax = 120
 
 export function chart(timeline: RunTimeline, options: ChartOptions): Markup {
-  const scale = new Scale(options.period, timeline.bucketMs)
+  const scale = new TimeScale(options.period, timeline.bucketMs)
   const { violations, shaded } = options
   const marked = violations.timesMs.filter((ms) => scale.shows(ms, ms))
   const behind = [
@@ -52,11 +52,11 @@ export function chart(timeline: RunTimeline, options: ChartOptions): Markup {
   return html`<div class="chart">${axis(scale, violations.word, marked[0])}${lanes}</div>`
 }
 
-function verticalLine(style: string, x: string): Markup {
+export function verticalLine(style: string, x: string): Markup {
   return html`<line class="${style}" x1="${x}" x2="${x}" y2="100%"/>`
 }
 
-function axis(scale: Scale, word: string, violationMs: number | undefined): Markup {
+export function axis(scale: TimeScale, word: string, violationMs: number | undefined): Markup {
   const height = violationMs === undefined ? 22 : 42
   const ticks = scale.ticks.map((ms, index) => {
     const style = index % 2 === 0 ? 'tick' : 'tick wide'
@@ -77,7 +77,7 @@ const ticksMax = 9
 const hourMs = 3_600_000
 
 /** Maps the times of a period to horizontal positions. */
-class Scale {
+export class TimeScale {
   readonly ticks: number[] = []
   /** The time that one bar of outcomes covers. It is a multiple of `bucketMs`, so that bars are comparable. */
   readonly columnMs: number
@@ -130,11 +130,11 @@ const eventGroups = [['leader'], ['fault'], ['crash', 'stop'], ['warning'], ['no
 /** The shapes of one lane: its events, and below them its outcomes. */
 class LaneDrawing {
   readonly shapes: Content[] = []
-  readonly #scale: Scale
+  readonly #scale: TimeScale
   /** The top of the next free row. */
   #y = paddingPixels
 
-  constructor(scale: Scale, lane: TimelineLane, events: readonly LaneEvent[]) {
+  constructor(scale: TimeScale, lane: TimelineLane, events: readonly LaneEvent[]) {
     this.#scale = scale
     const shown = events.filter(({ atMs, untilMs = atMs }) => scale.shows(atMs, untilMs))
     for (const kinds of eventGroups)

@@ -12,6 +12,20 @@ export interface RunReport {
   /** Further facts about the run, such as its seed. */
   readonly facts: readonly Fact[]
   readonly timeline: RunTimeline
+  /** The resources that the nodes used. Only a soak test measures them. */
+  readonly plots?: readonly UsagePlot[]
+}
+
+export interface UsagePlot {
+  readonly title: string
+  readonly unit: string
+  readonly series: readonly {
+    readonly node: string
+    /** The medians of the second and the last quarter of the run. A quarter without samples has NaN. */
+    readonly before: number
+    readonly after: number
+    readonly points: readonly { readonly atMs: number; readonly value: number }[]
+  }[]
 }
 
 export type Fact = readonly [name: string, value: string]

@@ -12,6 +12,7 @@ import {
   type RunReport,
   type RunTimeline,
 } from './model.ts'
+import { plotSection } from './plots.ts'
 import { styleSheet } from './style.ts'
 import { eventText, icon, patterns, symbolTable } from './symbols.ts'
 import { eventTable, outcomeCount, outcomeTable } from './tables.ts'
@@ -25,7 +26,8 @@ const zoomLeastMs = 300
 /** `word` is the page's name for a violation. For a test it is `Failure`, because no guarantee need be broken. */
 export function reportPage(whole: RunReport, word = 'Violation'): string {
   const report = { ...whole, violations: whole.violations.slice(0, violationsMax) }
-  const { introduction, replay, facts, timeline } = report
+  const { introduction, replay, facts, timeline, plots = [] } = report
+  const usage = plots.map((plot) => plotSection(plot, timeline.endMs))
   const title = shortened(report.title, 200)
   const styleHash = createHash('sha256').update(styleSheet).digest('base64')
   return html`<!doctype html>
@@ -38,7 +40,7 @@ export function reportPage(whole: RunReport, word = 'Violation'): string {
 <header><div class="brand"><b>quorate</b> chaos report</div><h1>${title}</h1>
 <p class="muted">${introduction}</p></header>
 ${verdict(whole, word)}
-${timeline.lanes.length > 0 && [tiles(timeline), charts(report, word)]}
+${timeline.lanes.length > 0 && [tiles(timeline), usage, charts(report, word)]}
 <section><h2>Replay</h2><pre class="command">${replay.command}</pre>
 <p class="muted">${replay.explanation}</p></section>
 <section><h2>About this run</h2>

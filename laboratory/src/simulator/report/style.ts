@@ -75,6 +75,8 @@ text { fill: var(--text); font-size: 11px; }
 .label-note { fill: var(--muted); }
 .label-fault, .label-crash, .label-stop { font-weight: 600; }
 .grid { stroke: var(--border); }
+.plotted { fill: none; stroke: var(--accent); stroke-width: 1.25; stroke-linejoin: round; vector-effect: non-scaling-stroke; }
+.usage .name span { display: block; }
 .shaded { fill: var(--muted); opacity: .1; }
 .found { stroke: var(--bad); stroke-width: 2; stroke-dasharray: 5 3; }
 .leader, .span-leader { fill: var(--accent-soft); stroke: var(--accent); stroke-width: .75; }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { levelsOf, risen, type UsageSample } from '../src/process/usage-levels.ts'
+import { levelsOf, risen, type UsageSample } from '../../src/self-test/processes/usage-levels.ts'
 
 const durationMs = 4000
 const samplesOf = (files: (atMs: number) => number): UsageSample[] =>
