@@ -57,7 +57,7 @@ export interface RunOptions {
 
 const partitions = 6
 const minutesMax = 60
-const soakMinutesMax = 24 * 60
+const soakMinutesMax = 240
 /** The history of a run stays in memory until it is checked, which limits the number of sends. */
 const soakRecordsMax = 2_000_000
 const rateMax = 20_000

@@ -2,7 +2,11 @@
 import { expect, test } from 'vitest'
 import { type FaultWord, faultWords } from '../../src/self-test/processes/applicable-faults.ts'
 import { drawSoakPlan } from '../../src/self-test/processes/draw-process-plan.ts'
-import { DeliveryLedger, LastValueLedger } from '../../src/self-test/processes/soak-ledgers.ts'
+import {
+  CallTally,
+  DeliveryLedger,
+  LastValueLedger,
+} from '../../src/self-test/processes/soak-ledgers.ts'
 import { growthOf, soakUsageOf, usagePlots } from '../../src/self-test/processes/soak-usage.ts'
 import { plotSection } from '../../src/simulator/report/plots.ts'
 
@@ -52,9 +56,24 @@ test('a compacted key must have its last acknowledged value, or one whose outcom
     expect(judge(table)).toHaveLength(1)
 })
 
+test.each([
+  ['-+++++++++', undefined],
+  ['--++++++++', '2 of 10 calls failed, the last of them with Error: no leader'],
+  ['+++++++++-', 'a call failed after the faults had ended: Error: no leader'],
+])('a tenth of the calls may fail, but not the last one: %s', async (calls, expected) => {
+  const tally = new CallTally()
+  for (const call of calls) {
+    const result = call === '+' ? Promise.resolve() : Promise.reject(new Error('no leader'))
+    expect(await tally.outcomeOf(result)).toBe(call === '+' ? 'applied' : 'unknown')
+  }
+  expect(tally.violation(0.1)).toBe(expected)
+})
+
+const steady = { memoryMiB: 1, openFiles: 1, diskMiB: 1, latencyMs: 1 }
+
 function usageOf(name: string, valueAt: (minute: number) => number, minutes = 120) {
   const samples = Array.from({ length: minutes }, (_unused, minute) => {
-    return { node: 'n1', atMs: minute * 60_000, values: { [name]: valueAt(minute) } }
+    return { node: 'n1', atMs: minute * 60_000, values: { ...steady, [name]: valueAt(minute) } }
   })
   return soakUsageOf(samples, minutes * 60_000)
 }
@@ -77,12 +96,14 @@ test.each([
 
 test('a node without samples fails a soak test', () => {
   const usage = usageOf('diskMiB', () => 1)
-  expect(growthOf(usage, ['n1', 'n2'], [])).toEqual(['n2 has never served its metrics'])
+  expect(growthOf(usage, ['n1', 'n2'], [])).toContain(
+    'n2: memoryMiB could not be measured for a quarter of the run',
+  )
 })
 
 test('a plot cuts off a spike, and states its height', () => {
-  const [plot] = usagePlots(usageOf('latencyMs', (minute) => (minute === 60 ? 900 : 5)))
-  const { markup } = plotSection(plot!, twoHoursMs)
+  const plots = usagePlots(usageOf('latencyMs', (minute) => (minute === 60 ? 900 : 5)))
+  const { markup } = plotSection(plots.at(-1)!, twoHoursMs)
   expect(markup).toContain('spans 0 to 20 ms, and the highest sample is 900 ms')
   expect(markup).toContain('0.4917,0.7500 0.5000,0.0000 0.5083,0.7500')
 })

@@ -274,8 +274,8 @@ export class ChaosRun {
       .catch(problem)
     const equal = async () => {
       for (const name of this.#topics) {
-        const described = await cluster.describe(client, name)
-        const found = differences(described, described.replicas)
+        const replicas = name === topic ? this.#options.plan.workload.replicas : 3
+        const found = differences(await cluster.describe(client, name), replicas)
         if (found.length > 0) throw new Error(`${name}: ${found.join('\n')}`)
       }
       return true

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { runCommand } from './command.ts'
 import type { LocalCluster } from './local-cluster.ts'
-import type { SoakOutcome } from './soak-ledgers.ts'
 
 const callTimeoutSeconds = 30
 const errorLengthMax = 500
@@ -26,18 +25,18 @@ export class SoakKafka {
     const file = join(folder, 'kcat.conf')
     writeFileSync(file, `${settings.join('\n')}\n`, { mode: 0o600 })
     // Without -E, kcat exits when it has lost all its connections.
-    this.#arguments = ['-F', file, '-E', '-q', '-m', String(callTimeoutSeconds)]
+    this.#arguments = ['-F', file, '-E', '-m', String(callTimeoutSeconds)]
   }
 
   /** Sends the values with a new producer. `setting` makes that producer idempotent or transactional. */
-  async produce(topic: string, values: readonly string[], setting: string): Promise<SoakOutcome> {
+  async produce(topic: string, values: readonly string[], setting: string): Promise<void> {
     const timeoutMs = 1000 * callTimeoutSeconds
     const settings = ['-X', setting, '-X', `message.timeout.ms=${timeoutMs}`]
     const words = [...this.#arguments, ...settings, '-P', '-K', ' ', '-t', topic]
     const input = values.map((value) => `${value} ${value}\n`).join('')
     const options = { input, timeoutMs: 5 * timeoutMs, detached: true }
-    const { exitCode } = await runCommand('kcat', words, options)
-    return exitCode === 0 ? 'applied' : 'unknown'
+    const { exitCode, stderr } = await runCommand('kcat', words, options)
+    if (exitCode !== 0) throw new Error(`kcat has failed: ${stderr.slice(-errorLengthMax)}`)
   }
 
   /** Consumes in a group until the signal aborts. Rejects if kcat exits before that. */

@@ -4,14 +4,35 @@ import { QuorateError } from '@quorate/protocol'
 /** Says whether the records of a call must be readable, must never be, or may be because its outcome is unknown. */
 export type SoakOutcome = 'applied' | 'not-applied' | 'unknown'
 
-/** Waits for a call of the client library. Rejects if it fails in a way that no fault explains. */
-export async function outcomeOf(call: Promise<unknown>): Promise<SoakOutcome> {
-  try {
-    await call
-    return 'applied'
-  } catch (error) {
-    if (!(error instanceof QuorateError)) throw error
-    return error.outcome === 'not-applied' ? 'not-applied' : 'unknown'
+/** Counts the calls of one kind, and checks that faults make only a few of them fail. */
+export class CallTally {
+  made = 0
+  succeeded = 0
+  #lastError = ''
+  #hasLastFailed = false
+
+  /** Waits for a call and counts it. An error counts as an unknown outcome unless it proves that nothing was stored. */
+  async outcomeOf(call: Promise<unknown>): Promise<SoakOutcome> {
+    this.made += 1
+    try {
+      await call
+      this.succeeded += 1
+      this.#hasLastFailed = false
+      return 'applied'
+    } catch (error) {
+      this.#lastError = String(error)
+      this.#hasLastFailed = true
+      const isRefused = error instanceof QuorateError && error.outcome === 'not-applied'
+      return isRefused ? 'not-applied' : 'unknown'
+    }
+  }
+
+  /** Describes the failures if there are too many. The last call must have been made on a healthy cluster. */
+  violation(failedShareMax: number): string | undefined {
+    if (this.#hasLastFailed) return `a call failed after the faults had ended: ${this.#lastError}`
+    const failed = this.made - this.succeeded
+    if (failed <= Math.ceil(failedShareMax * this.made)) return undefined
+    return `${failed} of ${this.made} calls failed, the last of them with ${this.#lastError}`
   }
 }
 

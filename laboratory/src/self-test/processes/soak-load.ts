@@ -7,19 +7,21 @@ import { type Client, connect, type Producer, topic, withTombstones } from '@quo
 import { succeed } from './command.ts'
 import type { PlannedCluster } from './planned-cluster.ts'
 import { SoakKafka } from './soak-kafka.ts'
-import { DeliveryLedger, LastValueLedger, outcomeOf, type SoakOutcome } from './soak-ledgers.ts'
+import { CallTally, DeliveryLedger, LastValueLedger } from './soak-ledgers.ts'
 
 /** The retention of a soak test's topics. It is short, so that disk usage levels off early in the run. */
 export const soakRetention = { retention: '3m', segmentTime: '30s' } as const
 
-/** The kinds of call, each with the pause between two calls. */
+/** The kinds of call, each with the pause between two calls and the share of calls that may fail. */
 export const activities = {
-  transactions: { title: 'Transactions', pauseMs: 200 },
-  timers: { title: 'Timers', pauseMs: 200 },
-  compactedWrites: { title: 'Writes to the compacted topic', pauseMs: 100 },
-  kafkaBatches: { title: 'Idempotent Kafka batches', pauseMs: 4_000 },
-  kafkaTransactions: { title: 'Kafka transactions', pauseMs: 4_000 },
-  backups: { title: 'Backups', pauseMs: 300_000 },
+  transactions: { title: 'Transactions', pauseMs: 200, failedShareMax: 0.1 },
+  timers: { title: 'Timers', pauseMs: 300, failedShareMax: 0.1 },
+  cancelledTimers: { title: 'Cancelled timers', pauseMs: 600, failedShareMax: 0.1 },
+  compactedWrites: { title: 'Writes to the compacted topic', pauseMs: 100, failedShareMax: 0.1 },
+  kafkaBatches: { title: 'Idempotent Kafka batches', pauseMs: 4_000, failedShareMax: 0.1 },
+  kafkaTransactions: { title: 'Kafka transactions', pauseMs: 4_000, failedShareMax: 0.1 },
+  // The pause is shorter than the retention, so that each backup can reuse files of the one before.
+  backups: { title: 'Backups', pauseMs: 120_000, failedShareMax: 0 },
 } as const
 export type SoakActivity = keyof typeof activities
 
@@ -33,7 +35,12 @@ export const soakTopics: readonly string[] = [orders.name, results.name, table.n
 
 const groups = { handler: 'soak-handler', native: 'soak-native', kafka: 'soak-kafka' }
 const delayMs = 3_000
+const cancelledDelayMs = 20_000
+/** The bounds on the age of a partition's oldest record, once retention has begun. */
+const [keptMsMin, keptMsMax] = [120_000, 600_000]
 const tableKeys = 500
+/** Without compaction, the table has this many records after about 20 minutes. */
+const tableRecordsMax = 10_000
 const tableValueBytes = 2_000
 const kafkaRecords = 20
 const catchUpTimeoutMs = 120_000
@@ -71,42 +78,37 @@ export class SoakLoad {
     const credentials = join(cluster.folder, 'soak.json')
     const rights = ['--produce', '--consume', '--group', '--transactional-id']
     const grants = [...rights.flatMap((right) => [right, 'soak-*']), '--backup']
-    await succeed([
-      'user',
-      'add',
-      'soak',
-      ...grants,
-      '--plan',
-      cluster.planFile,
-      '--out',
-      credentials,
-    ])
+    const files = ['--plan', cluster.planFile, '--out', credentials]
+    await succeed(['user', 'add', 'soak', ...grants, ...files])
     return new SoakLoad(cluster, credentials, await connect(cluster.servers, { credentials }))
   }
 
   async start(): Promise<void> {
     await this.#consume()
-    this.#repeat('transactions', (number) => this.#transact(number))
-    this.#repeat('timers', (number) => this.#setTimer(number))
-    this.#repeat('compactedWrites', (number) => this.#overwrite(number))
-    this.#repeat('kafkaBatches', (number) => this.#produce(`kafka-${number}`, false))
-    this.#repeat('kafkaTransactions', (number) => this.#produce(`kafka-atomic-${number}`, true))
-    this.#repeat('backups', () => this.#backUp())
+    this.#repeat('transactions', (tally) => this.#transact(tally))
+    this.#repeat('timers', (tally) => this.#setTimer(tally))
+    this.#repeat('cancelledTimers', (tally) => this.#cancelTimer(tally))
+    this.#repeat('compactedWrites', (tally) => this.#overwrite(tally))
+    this.#repeat('kafkaBatches', (tally) => this.#produce(tally, 'batch'))
+    this.#repeat('kafkaTransactions', (tally) => this.#produce(tally, 'transaction'))
+    this.#repeat('backups', (tally) => tally.outcomeOf(this.#backUp()))
   }
 
   /** Stops sending, lets the groups catch up, and adds all violations to `problems`. The cluster must be healthy. */
   async finish(): Promise<void> {
     this.#sending.abort()
     await Promise.all(this.#senders)
-    const hasCaughtUp = (): boolean => this.#deliveries.missing().length === 0
+    for (const { name } of [orders, results]) await this.#checkRetention(name)
+    const hasCaughtUp = async (): Promise<boolean> => {
+      if (this.#deliveries.missing().length > 0) return false
+      const described = await this.#client.admin.describeGroup(groups.kafka)
+      return described[0]?.lag === 0
+    }
     await this.#cluster
       .waitUntil('the groups have caught up', hasCaughtUp, { timeoutMs: catchUpTimeoutMs })
       .catch(this.#failed('waiting'))
-    this.problems.push(...this.#deliveries.violations().slice(0, violationsMax))
-    const found = new Map<string, string | null>()
-    for await (const { key, value } of this.#client.stream(table, { until: 'end' }))
-      found.set(String(key), value?.trimEnd() ?? null)
-    this.problems.push(...this.#lastValues.violations(found).slice(0, violationsMax))
+    for (const text of this.#deliveries.violations()) this.#report(text)
+    await this.#checkTable()
   }
 
   async close(): Promise<void> {
@@ -115,30 +117,57 @@ export class SoakLoad {
     await this.#client.close({ signal: AbortSignal.abort() }).catch(() => {})
   }
 
-  #failed(what: string): (error: unknown) => void {
-    return (error) => {
-      if (this.#consuming.signal.aborted || this.problems.length >= violationsMax) return
-      this.problems.push(`${what} failed: ${String(error)}`)
+  async #checkRetention(name: string): Promise<void> {
+    const { admin } = this.#client
+    const ago = (ms: number) => admin.offsets(name, { at: { time: new Date(Date.now() - ms) } })
+    // In this order, a deletion between two of the queries cannot cause a false alarm.
+    const overdue = await ago(keptMsMax)
+    const starts = await admin.offsets(name, { at: 'earliest' })
+    const recent = await ago(keptMsMin)
+    for (const [index, { partition, offset }] of starts.entries()) {
+      if (offset < overdue[index]!.offset)
+        this.#report(`retention has not deleted the old records of ${name}/${partition}`)
+      if (offset > 0 && offset >= recent[index]!.offset)
+        this.#report(`retention has deleted records of ${name}/${partition} too early`)
     }
   }
 
+  async #checkTable(): Promise<void> {
+    const found = new Map<string, string | null>()
+    const signal = AbortSignal.timeout(catchUpTimeoutMs)
+    let records = 0
+    for await (const { key, value } of this.#client.stream(table, { until: 'end', signal })) {
+      found.set(String(key), value?.trimEnd() ?? null)
+      records += 1
+    }
+    for (const text of this.#lastValues.violations(found)) this.#report(text)
+    if (records > tableRecordsMax)
+      this.#report(`compaction has left ${records} records for ${found.size} keys`)
+  }
+
+  #report(problem: string): void {
+    if (!this.#consuming.signal.aborted && this.problems.length < violationsMax)
+      this.problems.push(problem)
+  }
+
+  #failed(what: string): (error: unknown) => void {
+    return (error) => this.#report(`${what} failed: ${String(error)}`)
+  }
+
   /** Repeats a call until the load ends. Then it makes a last one, which must succeed because the cluster is healthy. */
-  #repeat(activity: SoakActivity, call: (number: number) => Promise<SoakOutcome>): void {
+  #repeat(activity: SoakActivity, call: (tally: CallTally) => Promise<unknown>): void {
     const { signal } = this.#sending
-    const { title, pauseMs } = activities[activity]
-    const counts = { made: 0, succeeded: 0 }
-    this.calls[activity] = counts
-    const once = async (): Promise<boolean> => {
-      const isApplied = (await call(counts.made++).catch(this.#failed(title))) === 'applied'
-      if (isApplied) counts.succeeded += 1
-      return isApplied
-    }
+    const { title, pauseMs, failedShareMax } = activities[activity]
+    const tally = new CallTally()
+    this.calls[activity] = tally
     const run = async (): Promise<void> => {
-      while (await pause(pauseMs, true, { signal }).catch(() => false)) await once()
-      if (this.#consuming.signal.aborted || (await once())) return
-      this.problems.push(`${title} still fail after the faults have ended`)
+      while (await pause(pauseMs, true, { signal }).catch(() => false)) await call(tally)
+      if (this.#consuming.signal.aborted) return
+      await call(tally)
+      const violation = tally.violation(failedShareMax)
+      if (violation !== undefined) this.#report(`${title}: ${violation}`)
     }
-    this.#senders.push(run())
+    this.#senders.push(run().catch(this.#failed(title)))
   }
 
   async #consume(): Promise<void> {
@@ -155,8 +184,12 @@ export class SoakLoad {
     const reader = await this.#client.consume(
       results,
       { ...options, group: groups.native },
-      ({ value, partition, offset }) =>
-        this.#deliveries.received(groups.native, value, `${partition}@${offset}`),
+      ({ value, partition, offset, timestamp }) => {
+        this.#deliveries.received(groups.native, value, `${partition}@${offset}`)
+        const lateMs = Date.now() - timestamp.getTime()
+        if (value.startsWith('timer-') && (lateMs < 0 || lateMs > catchUpTimeoutMs))
+          this.#report(`${value} arrived ${Math.abs(lateMs)} ms ${lateMs < 0 ? 'early' : 'late'}`)
+      },
     )
     handler.closed.catch(this.#failed(groups.handler))
     reader.closed.catch(this.#failed(groups.native))
@@ -168,62 +201,55 @@ export class SoakLoad {
       .catch(this.#failed(groups.kafka))
   }
 
-  async #transact(number: number): Promise<SoakOutcome> {
-    const values = [`debit-${number}`, `credit-${number}`]
-    const outcome = await outcomeOf(
-      this.#producer.transaction((send) => {
-        for (const value of values) send(orders, value, { key: value })
-      }),
-    )
-    this.#deliveries.sent(values, outcome)
-    return outcome
+  async #transact(tally: CallTally): Promise<void> {
+    const values = [`debit-${tally.made}`, `credit-${tally.made}`]
+    const committing = this.#producer.transaction((send) => {
+      for (const value of values) send(orders, value, { key: value })
+    })
+    this.#deliveries.sent(values, await tally.outcomeOf(committing))
   }
 
-  /** Sets a timer, and cancels every third one. */
-  async #setTimer(number: number): Promise<SoakOutcome> {
-    const timer = `timer-${number}`
-    const outcome = await outcomeOf(this.#producer.send(results, timer, { delay: delayMs, timer }))
-    let delivery = outcome
-    if (outcome === 'applied' && number % 3 === 0) {
-      const cancelling = this.#producer.cancel(results, { timer })
-      const cancelled = await outcomeOf(cancelling)
-      if (cancelled === 'unknown') delivery = 'unknown'
-      else if (cancelled === 'applied' && (await cancelling)) delivery = 'not-applied'
+  /** Sets a timer whose timestamp is its due time. */
+  async #setTimer(tally: CallTally): Promise<void> {
+    const timer = `timer-${tally.made}`
+    const due = new Date(Date.now() + delayMs)
+    const sending = this.#producer.send(results, timer, { timer, delay: due, timestamp: due })
+    this.#deliveries.sent([timer], await tally.outcomeOf(sending))
+  }
+
+  async #cancelTimer(tally: CallTally): Promise<void> {
+    const timer = `cancelled-${tally.made}`
+    const setAndCancel = async (): Promise<void> => {
+      await this.#producer.send(results, timer, { timer, delay: cancelledDelayMs })
+      if (!(await this.#producer.cancel(results, { timer })))
+        throw new Error(`${timer} was no longer pending`)
     }
-    this.#deliveries.sent([timer], delivery)
-    return outcome
+    const isCancelled = (await tally.outcomeOf(setAndCancel())) === 'applied'
+    this.#deliveries.sent([timer], isCancelled ? 'not-applied' : 'unknown')
   }
 
   /** Writes a value or a tombstone. Half of the keys are written only once, so they must survive every compaction. */
-  async #overwrite(number: number): Promise<SoakOutcome> {
+  async #overwrite(tally: CallTally): Promise<void> {
+    const number = tally.made
     const key = `key-${number < tableKeys ? number : number % (tableKeys / 2)}`
     const value = number % 7 === 0 ? null : `value-${number}`
-    const padded = value?.padEnd(tableValueBytes) ?? null
-    const outcome = await outcomeOf(this.#producer.send(table, padded, { key }))
-    this.#lastValues.sent(key, value, outcome)
-    return outcome
+    const sending = this.#producer.send(table, value?.padEnd(tableValueBytes) ?? null, { key })
+    this.#lastValues.sent(key, value, await tally.outcomeOf(sending))
   }
 
-  async #produce(prefix: string, isAtomic: boolean): Promise<SoakOutcome> {
-    const values = Array.from({ length: kafkaRecords }, (_unused, index) => `${prefix}-${index}`)
-    const setting = isAtomic ? 'transactional.id=soak-kcat' : 'enable.idempotence=true'
-    let outcome: SoakOutcome = 'unknown'
-    try {
-      outcome = await this.#kafka.produce(orders.name, values, setting)
-      return outcome
-    } finally {
-      for (const unit of isAtomic ? [values] : values.map((value) => [value]))
-        this.#deliveries.sent(unit, outcome)
-    }
+  async #produce(tally: CallTally, kind: 'batch' | 'transaction'): Promise<void> {
+    const values = [...Array(kafkaRecords).keys()].map((index) => `${kind}-${tally.made}-${index}`)
+    const setting = kind === 'batch' ? 'enable.idempotence=true' : 'transactional.id=soak-kcat'
+    const outcome = await tally.outcomeOf(this.#kafka.produce(orders.name, values, setting))
+    for (const atomic of kind === 'batch' ? values.map((value) => [value]) : [values])
+      this.#deliveries.sent(atomic, outcome)
   }
 
-  /** Takes an incremental backup and verifies it. A failure is a violation, because the command outwaits every fault. */
-  async #backUp(): Promise<SoakOutcome> {
+  async #backUp(): Promise<void> {
     const directory = join(this.#cluster.folder, 'backups')
     const login = ['--credentials', this.#credentials, '--server', this.#cluster.servers.join(',')]
     const create = ['create', directory, ...login, '--keep', '2', '--max-pause', '500ms']
     for (const words of [create, ['verify', directory]])
       await succeed(['backup', ...words], { timeoutMs: backupTimeoutMs, detached: true })
-    return 'applied'
   }
 }

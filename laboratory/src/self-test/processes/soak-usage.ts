@@ -74,7 +74,7 @@ export function soakUsageOf(samples: readonly UsageSample[], durationMs: number)
 }
 
 /**
- * Describes each level that has grown, and each node without samples. The memory of a restarted node is not judged,
+ * Describes each level that has grown or that lacks samples. The memory of a restarted node is not judged,
  * because it depends on the time since the last restart.
  */
 export function growthOf(
@@ -83,14 +83,19 @@ export function growthOf(
   restarted: readonly string[],
 ): string[] {
   if (!isGrowthChecked) return []
-  const unmeasured = nodes.filter((id) => !levels.some(({ node }) => node === id))
-  const judged = levels.filter(
+  const required = Object.keys(measures).filter(
+    (name) => name !== 'openFiles' || process.platform === 'linux',
+  )
+  const measured = levels.filter(({ before, after }) => !Number.isNaN(before + after))
+  const unmeasured = nodes.flatMap((node) =>
+    required
+      .filter((name) => !measured.some((level) => level.node === node && level.name === name))
+      .map((name) => `${node}: ${name} could not be measured for a quarter of the run`),
+  )
+  const judged = measured.filter(
     ({ node, name }) => name !== 'memoryMiB' || !restarted.includes(node),
   )
-  return [
-    ...unmeasured.map((id) => `${id} has never served its metrics`),
-    ...risen(judged, measures),
-  ]
+  return [...unmeasured, ...risen(judged, measures)]
 }
 
 export function usagePlots({ levels, samples }: SoakUsage): UsagePlot[] {
