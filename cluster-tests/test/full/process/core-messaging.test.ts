@@ -12,12 +12,15 @@ import {
   type ServerAddresses,
   shares,
 } from '../../../src/stock-clients/scenarios.ts'
+import { longElectionTimeouts } from '../../process/support.ts'
 
 let cluster: PlannedCluster
 let servers: ServerAddresses
 
 beforeAll(async () => {
-  cluster = await PlannedCluster.start({ arguments: ['--auto-create-topics'] })
+  cluster = await PlannedCluster.start({
+    arguments: ['--auto-create-topics', ...longElectionTimeouts],
+  })
   servers = cluster.nodes.map(({ address }) => address) as unknown as ServerAddresses
 })
 afterAll(() => cluster.stop())

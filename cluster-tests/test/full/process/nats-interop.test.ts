@@ -7,6 +7,7 @@ import { resolve } from 'node:path'
 import { connect, headers, type NatsConnection } from '@nats-io/transport-node'
 import { PlannedCluster, quorate, runCommand } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { longElectionTimeouts } from '../../process/support.ts'
 import { natsCommand, needs } from '../../support/needs.ts'
 
 const repository = resolve(import.meta.dirname, '../../../..')
@@ -15,7 +16,9 @@ const page = readFileSync(resolve(repository, 'docs/guides/other-languages.md'),
 let cluster: PlannedCluster
 
 beforeAll(async () => {
-  cluster = await PlannedCluster.start({ arguments: ['--auto-create-topics'] })
+  cluster = await PlannedCluster.start({
+    arguments: ['--auto-create-topics', ...longElectionTimeouts],
+  })
 })
 afterAll(() => cluster.stop())
 
