@@ -66,14 +66,14 @@ test(
 )
 
 test(
-  'a soak test completes every kind of call on a secure cluster with a damaged node, and plots the usage of each node',
+  'a soak test completes every kind of call on a secure cluster that loses a node, and plots the usage of each node',
   needs('kafka-clients'),
   async () => {
-    const { folder, run, leftBehind } = chaosIn(7_000, steps.slice(0, 1))
+    const { folder, run, leftBehind } = chaosIn(7_000, steps.slice(1, 2))
     const { exitCode, stdout, stderr } = await run(['--soak', '--report', 'run.html'])
     expect(exitCode, `${stderr}\n${stdout}`).toBe(0)
     const { soak, faults } = JSON.parse(stdout)
-    expect(faults).toEqual({ flip: 1 })
+    expect(faults).toEqual({ kill: 1 })
     const calls = Object.values<{ succeeded: number }>(soak.calls)
     expect(calls.filter(({ succeeded }) => succeeded > 0)).toHaveLength(7)
     expect(soak.isGrowthChecked).toBe(false)
