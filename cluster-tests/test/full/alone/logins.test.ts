@@ -1,6 +1,6 @@
 // Logins at a secure cluster of real processes. Stock NATS clients log in over TLS and are refused as by a
 // stock server, and strangers can neither exhaust a node nor keep its users out.
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { nkeys } from '@nats-io/transport-node'
 import { connect } from '@quorate/client'
@@ -45,16 +45,7 @@ async function startSecurely(): Promise<void> {
   // V8 enlarges the two halves of its young generation by the machine's speed and memory, up to 64 MiB each. They are
   // limited here, so that the bound on a node's memory measures the same on every machine.
   const environment = () => ({ NODE_OPTIONS: '--max-semi-space-size=32' })
-  cluster = await PlannedCluster.format({ environment })
-  const { planFile, nodes } = cluster
-  for (const path of [planFile, ...nodes.map(({ data }) => data)]) rmSync(path, { recursive: true })
-  const addresses = nodes.map(({ address }) => address).join(',')
-  await run(['server', 'format', '--new-plan', planFile, '--nodes', addresses, '--secure'])
-  for (const node of nodes) {
-    await run(['server', 'format', '--plan', planFile, '--node', node.id, '--data', node.data])
-    node.start()
-  }
-  for (const node of nodes) await cluster.ready(node)
+  cluster = await PlannedCluster.start({ environment, secure: true })
   caFile = fileOf('ca.pem')
 }
 
