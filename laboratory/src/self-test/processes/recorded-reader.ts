@@ -67,7 +67,8 @@ export class RecordedReader {
   async readAll(): Promise<void> {
     if (this.#recorder.header.retention) {
       const starts = await this.#client.admin.offsets(this.#topic.topic, { at: 'earliest' })
-      for (const { partition, offset } of starts) this.#next.set(partition, offset)
+      for (const { partition, offset } of starts)
+        this.#next.set(partition, Math.max(offset, this.#next.get(partition) ?? 0))
     }
     const from = { offsets: new Map(this.#next) }
     const assign = this.#assign(true)
