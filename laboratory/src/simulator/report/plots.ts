@@ -3,7 +3,7 @@ import { axis, TimeScale, verticalLine } from './chart.ts'
 import { html, type Markup } from './markup.ts'
 import type { UsagePlot } from './model.ts'
 
-/** The scale ends at this multiple of the median at the latest, so that a spike during a fault cannot hide a trend. */
+/** The vertical axis is capped at this multiple of the median, so that a spike during a fault cannot hide a trend. */
 const mediansMax = 4
 
 export function plotSection({ title, unit, series }: UsagePlot, endMs: number): Markup {
