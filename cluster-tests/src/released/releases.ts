@@ -29,4 +29,7 @@ export const levelOf = {
   httpApi: 6,
   backups: 6,
   serverBoundStores: 6,
+  compaction: 7,
+  addedPartitions: 7,
+  farTimers: 7,
 } as const

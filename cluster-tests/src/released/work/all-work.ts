@@ -3,8 +3,8 @@
 import type { Release } from '../releases.ts'
 import { cursor, deadLetters, parkedRecords, unhandledRecords } from './group-work.ts'
 import { delayedRecords, halfMessages, idempotencyKeys, transactions } from './producer-work.ts'
-import { schedules, timers } from './timer-work.ts'
-import { administration, alteredTopic, records } from './topic-work.ts'
+import { farTimers, schedules, timers } from './timer-work.ts'
+import { administration, alteredTopic, compactedTopic, grownTopic, records } from './topic-work.ts'
 import { rotatedUser } from './user-work.ts'
 import type { ReleaseWork } from './work.ts'
 
@@ -23,6 +23,9 @@ const table = {
   'delayed-records': delayedRecords,
   timers,
   schedules,
+  'far-timers': farTimers,
+  'compacted-topic': compactedTopic,
+  'grown-topic': grownTopic,
 }
 
 export type ReleaseWorkName = keyof typeof table

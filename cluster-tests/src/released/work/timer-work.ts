@@ -22,6 +22,27 @@ export const timers: ReleaseWork<void> = {
   },
 }
 
+/** Leaves a timer that is due long after the topic's retention, and one that a transaction has cancelled. */
+export const farTimers: ReleaseWork<void> = {
+  level: levelOf.farTimers,
+  async begin({ library, client, topic }) {
+    const producer = client.producer()
+    for (const timer of ['kept', 'cancelled'])
+      await producer.send(topic, timer, { delay: '400d', timer })
+    await producer.transaction((send) => library.cancelTimer(send, topic, { timer: 'cancelled' }))
+  },
+  async finish(context) {
+    const { client, topic } = context
+    const pending = await client.admin.listDelayed(topic)
+    assert.deepEqual(
+      pending.map(({ timer }) => timer),
+      ['kept'],
+    )
+    assert.equal(await client.producer().cancel(topic, { timer: 'kept' }), true)
+    assert.deepEqual(await readAll(context), [])
+  },
+}
+
 const everySecond = { timer: 'poll', every: '1s' } as const
 
 export const schedules: ReleaseWork<void> = {

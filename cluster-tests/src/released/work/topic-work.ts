@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { TopicSummary } from '@quorate/client'
 import { levelOf } from '../releases.ts'
-import { type ReleaseWork, readAll, sendAll } from './work.ts'
+import { type ReleaseWork, readAll, sendAll, type WorkContext } from './work.ts'
 
 const timestamp = new Date('2026-01-02T03:04:05Z')
 /** The plain values alone fill more than two segments. */
@@ -75,5 +75,50 @@ export const alteredTopic: ReleaseWork<void> = {
       importance: 'high',
     })
     assert.deepEqual(await readAll(context), ['a'])
+  },
+}
+
+/** Returns the keys and values that are readable now. A tombstone has the value null. */
+async function readTable({ library, client, topic }: WorkContext): Promise<unknown[]> {
+  const rows: unknown[] = []
+  const records = client.stream(library.withTombstones(topic), { until: 'end' })
+  for await (const { key, value } of records) rows.push([key, value])
+  return rows
+}
+
+async function untilCompactedTo(context: WorkContext, rows: readonly unknown[]): Promise<void> {
+  const isCompacted = async (): Promise<boolean> => (await readTable(context)).length <= rows.length
+  await context.waitUntil(`${context.topic.name} is compacted`, isCompacted, { timeoutMs: 60_000 })
+  assert.deepEqual(await readTable(context), rows)
+}
+
+export const compactedTopic: ReleaseWork<void> = {
+  level: levelOf.compaction,
+  topicOptions: { cleanupPolicy: 'compact', segmentTime: '1s' },
+  async begin(context) {
+    const { library, client, topic } = context
+    await sendAll(context, ['a', 'b'])
+    await client.producer().send(library.withTombstones(topic), null, { key: 'b' })
+    await untilCompactedTo(context, Object.entries({ a: 'a', b: null }))
+  },
+  async finish(context) {
+    assert.deepEqual(await readTable(context), Object.entries({ a: 'a', b: null }))
+    await context.client.producer().send(context.topic, values[0]!, { key: 'a' })
+    await untilCompactedTo(context, Object.entries({ b: null, a: values[0] }))
+  },
+}
+
+export const grownTopic: ReleaseWork<void> = {
+  level: levelOf.addedPartitions,
+  async begin(context) {
+    const { client, topic } = context
+    await sendAll(context, ['before'])
+    await client.admin.alterTopic(topic, { partitions: 2 })
+    await client.producer().send(topic, 'after', { partition: 1 })
+  },
+  async finish(context) {
+    const { partitionCounts } = await context.client.admin.describeTopic(context.topic)
+    assert.deepEqual(partitionCounts, [1, 2])
+    assert.deepEqual([await readAll(context), await readAll(context, 1)], [['before'], ['after']])
   },
 }

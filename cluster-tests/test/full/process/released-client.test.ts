@@ -3,12 +3,13 @@
 
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { topic } from '@quorate/client'
-import { PlannedCluster, quorate } from 'quorate/laboratory'
+import * as library from '@quorate/client'
+import { PlannedCluster, quorate, waitUntil } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
 import { levelOf, type Release, releases } from '../../../src/released/releases.ts'
 import { allWork, workOf } from '../../../src/released/work/all-work.ts'
+import { workContext } from '../../../src/released/work/work.ts'
 import { needs } from '../../support/needs.ts'
 
 describe('with current nodes', needs('git-history'), () => {
@@ -34,13 +35,27 @@ describe('with current nodes', needs('git-history'), () => {
     })
   })
 
+  const unreleased = Object.entries(allWork).filter(
+    ([, { level }]) => level > releases.at(-1)!.level,
+  )
+
+  test.concurrent.each(unreleased)(
+    'work that no release can do yet has the exact result with the current client: %s',
+    async (name, work) => {
+      await using client = await cluster.connect()
+      await client.admin.createTopic(name, { partitions: 1, replicas: 3, ...work.topicOptions })
+      const context = workContext({ library, client, waitUntil }, name)
+      await work.finish(context, await work.begin(context))
+    },
+  )
+
   // Guarantee 13.
   test('the client of each release reads and consumes across the gap of a restore', async () => {
     const client = await cluster.connect()
     const nameOf = ({ commit }: Release): string => `restored-${commit}`
     for (const name of releases.map(nameOf)) {
       await client.admin.createTopic(name, { partitions: 1, replicas: 3 })
-      await client.producer().send(topic(name, { codec: 'text' }), 'before')
+      await client.producer().send(library.topic(name, { codec: 'text' }), 'before')
     }
     await client.close()
     await restoreInPlace(cluster)
