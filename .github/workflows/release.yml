@@ -1,4 +1,4 @@
-# Publishes the packages and the container image when a tag such as v0.3.0 is pushed.
+# Publishes the packages and the container image when a tag such as v0.4.0 is pushed.
 # CONTRIBUTING.md describes the steps of a release and the settings that this workflow needs.
 name: release
 
@@ -25,6 +25,10 @@ jobs:
               exit 1
             fi
           done
+          if ! grep -qxF "version = \"$version\"" clients/python/pyproject.toml; then
+            echo "The tag is $GITHUB_REF_NAME, but the Python package has another version." >&2
+            exit 1
+          fi
           if ! grep -qxF "## $version" CHANGELOG.md; then
             echo "CHANGELOG.md has no section for version $version." >&2
             exit 1
@@ -65,6 +69,19 @@ jobs:
           awk -v heading="## ${GITHUB_REF_NAME#v}" '/^## / { on = $0 == heading; next } on' \
             CHANGELOG.md > "$RUNNER_TEMP/notes.md"
           gh release create "$GITHUB_REF_NAME" .pack/tarballs/*.tgz --notes-file "$RUNNER_TEMP/notes.md"
+
+  python:
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    environment: release
+    permissions:
+      contents: read
+      id-token: write
+    steps:
+      - uses: actions/checkout@v5
+      - run: pipx run build --outdir dist clients/python
+      - uses: pypa/gh-action-pypi-publish@release/v1
 
   image:
     needs: test

@@ -77,7 +77,7 @@ export function resetRequest(options: ResetGroupOptions): GroupResetRequest {
 /** Throws unless the reply to a dry run confirms `keepMarks`. A node of version 0.2.0 ignores that option. */
 export function checkKeepsMarks({ keepsMarks }: GroupReset): void {
   if (keepsMarks === true) return
-  const detail = 'a reset that keeps marks needs version 0.3.0 on every node; nothing was reset'
+  const detail = 'a reset that keeps marks needs version 0.4.0 on every node; nothing was reset'
   throw new QuorateError('QUORATE_UNSUPPORTED', detail, { outcome: 'not-applied' })
 }
 

@@ -25,7 +25,7 @@ const refusal = s.inline({
 
 interface Proposal {
   readonly request: unknown
-  /** How much longer the request's caller waits. Nodes before version 0.3.0 do not send it. */
+  /** How much longer the request's caller waits. Nodes before version 0.4.0 do not send it. */
   readonly withinMs?: number
 }
 
