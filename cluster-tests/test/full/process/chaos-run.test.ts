@@ -100,6 +100,7 @@ test('a node that ends by itself is a violation; Ctrl-C ends the faults, what ha
   expect(JSON.parse(stdout)).toMatchObject({
     anomalies: [],
     violations: [expect.stringMatching(/^n\d ended by itself/)],
+    minutes: expect.toSatisfy((minutes) => minutes < 10),
   })
   expect(leftBehind()).toEqual([])
   const page = reportText(join(folder, 'run.html'))

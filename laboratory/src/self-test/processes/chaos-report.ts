@@ -29,6 +29,7 @@ export interface ChaosRunProgress {
 export interface ChaosRunReport {
   readonly seed: number
   readonly nodes: number
+  /** How long the load ran, which is less than planned if the run was interrupted. */
   readonly minutes: number
   /** The requested number of records per second. */
   readonly rate: number
@@ -65,6 +66,8 @@ export interface ChaosFacts {
   readonly plan: Plan
   readonly rate: number
   readonly wallMs: number
+  /** The time from the start of the load until all faults were undone. */
+  readonly loadMs: number
   readonly load: ChaosLoad
   readonly ownEnds: readonly OwnEnd[]
   readonly damaged: ChaosRunReport['damaged']
@@ -84,7 +87,7 @@ export function chaosReport(facts: ChaosFacts): ChaosRunReport {
   return {
     seed: plan.seed,
     nodes: plan.nodes,
-    minutes: rounded(plan.workload.durationMs / 60_000),
+    minutes: rounded(Math.min(plan.workload.durationMs, facts.loadMs) / 60_000),
     rate: facts.rate,
     wallSeconds: rounded(facts.wallMs / 1000),
     steps: plan.steps.length,

@@ -285,7 +285,7 @@ export class ChaosRun {
   }
 
   #outcome(
-    { load, keeper, files, faults, usage }: Parts,
+    { load, keeper, files, faults, healedMs, usage }: Parts,
     wallMs: number,
   ): Omit<ChaosOutcome, 'page'> {
     const { plan, rate, keep } = this.#options
@@ -293,6 +293,7 @@ export class ChaosRun {
       plan,
       rate,
       wallMs,
+      loadMs: healedMs - this.#loadedMs,
       load,
       ownEnds: keeper.ownEnds,
       damaged: files.ranges,
