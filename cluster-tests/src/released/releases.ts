@@ -32,4 +32,7 @@ export const levelOf = {
   compaction: 7,
   addedPartitions: 7,
   farTimers: 7,
+  kafkaBatches: 7,
+  keptMarks: 7,
+  backupTimes: 7,
 } as const

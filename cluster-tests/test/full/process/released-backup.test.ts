@@ -51,7 +51,7 @@ test.for(releases.filter(({ level }) => level >= levelOf.backups))(
       const metrics = await (await fetch(`http://${cluster.node(id).http}/metrics`)).text()
       return 1000 * Number(/^quorate_last_backup_seconds (.+)$/m.exec(metrics)?.[1])
     }
-    expect(await lastBackupMs()).toBe(0)
+    expect(Math.sign(await lastBackupMs())).toBe(release.level < levelOf.backupTimes ? 0 : 1)
     const beforeMs = Date.now()
     await run(quorateScript, 'backup', 'create', backup, '--server', address, '--max-pause', '1s')
     expect(await lastBackupMs()).toBeGreaterThan(beforeMs)

@@ -225,8 +225,8 @@ describe.each(cases)(
       for (const { segments, states } of left) {
         expect(segments).not.toEqual([])
         if (signal === 'SIGTERM') expect(states.length).toBeGreaterThanOrEqual(works.length)
-        // Only the topic with small segments has a checkpoint, from the end of a segment.
-        else expect(states).toHaveLength(1)
+        // Only the topics with small or short segments have a checkpoint, from the end of a segment.
+        else expect(states).toHaveLength(works.includes('compacted-topic') ? 2 : 1)
       }
     })
 

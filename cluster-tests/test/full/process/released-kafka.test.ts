@@ -43,7 +43,10 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
       expect(await released.call('read', name)).toEqual([compressible, compressible])
       await produce(name, value, '-z', codec)
       await released.call('send', name, compressible)
-      await expect(released.call('read', name)).rejects.toThrow(`the batch at offset 2 ${reason}`)
+      const reading = released.call('read', name)
+      if (release.level >= levelOf.kafkaBatches)
+        expect(await reading).toEqual([compressible, compressible, value, compressible])
+      else await expect(reading).rejects.toThrow(`the batch at offset 2 ${reason}`)
       if (release.level < levelOf.groups) continue
       expect(await released.call('drain', name)).toEqual(
         Array(value === large ? 3 : 4).fill(`${compressible}#1`),
@@ -52,7 +55,7 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
   })
 
   // Guarantee 89.
-  test.each(releases)(
+  test.each(releases.filter(({ level }) => level < levelOf.addedPartitions))(
     'in an added partition make the $commit client fail, not skip them',
     async (release) => {
       await using client = await cluster.connect()

@@ -70,9 +70,10 @@ test.for(releases.filter(({ level }) => level >= levelOf.heldRecords))(
     await handOver(current, released, cluster.servers, 'old-node-new-mark')
     const client = await cluster.connect()
     const keepMarks = { to: 'earliest', keepMarks: true } as const
-    await expect(
-      client.admin.resetGroup('old-node-old-mark', 'old-node-old-mark', keepMarks),
-    ).rejects.toMatchObject({ code: 'QUORATE_UNSUPPORTED', outcome: 'not-applied' })
+    const reset = client.admin.resetGroup('old-node-old-mark', 'old-node-old-mark', keepMarks)
+    const refusal = { code: 'QUORATE_UNSUPPORTED', outcome: 'not-applied' }
+    if (release.level < levelOf.keptMarks) await expect(reset).rejects.toMatchObject(refusal)
+    else expect(await reset).toMatchObject({ keepsMarks: true })
     await client.close()
 
     await cluster.node('n1').kill('SIGTERM')
