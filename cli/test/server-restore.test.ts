@@ -58,7 +58,8 @@ test('the plan names the backup, the command says what to watch for, and a node 
     '! orders had 3 replicas and gets 2',
     'restored users: alice\n',
     '! the old cluster was not locked, but the new one is',
-    `! disable all nodes of cluster ${oldClusterId}`,
+    `! if the new cluster replaces cluster ${oldClusterId}, disable all the old nodes`,
+    '! for a rehearsal or a temporary node, leave the old cluster',
     `--node n1 --backup '${backup}' --data DIR\n`,
   ])
     expect(printed).toContain(line)

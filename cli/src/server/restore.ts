@@ -82,9 +82,10 @@ function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
           '! users and credentials that were removed after the backup are valid again; remove them again',
         ]),
     ...securityNotes(plan, summary),
-    `! disable all nodes of cluster ${oldClusterId} before you start the new ones, because a majority of them could still serve old clients`,
+    `! if the new cluster replaces cluster ${oldClusterId}, disable all the old nodes before you start the new ones, because a majority of them could still serve old clients`,
     '! write a new plan for each restore, because two clusters from one plan would give out the same offsets',
-    '! restart your applications afterwards, because a running client refuses the new cluster',
+    '! restart the applications that will use the new cluster, because a running client refuses it',
+    '! for a rehearsal or a temporary node, leave the old cluster, its clients and their credentials files unchanged',
   ]
     .map((line) => `${line}\n`)
     .join('')
