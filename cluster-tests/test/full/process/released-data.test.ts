@@ -225,7 +225,7 @@ describe.each(cases)(
       for (const { segments, states } of left) {
         expect(segments).not.toEqual([])
         if (signal === 'SIGTERM') expect(states.length).toBeGreaterThanOrEqual(works.length)
-        // Only the topics with small or short segments have a checkpoint, from the end of a segment.
+        // A checkpoint is written when a segment ends, which happens only in `records` and `compacted-topic`.
         else expect(states).toHaveLength(works.includes('compacted-topic') ? 2 : 1)
       }
     })
