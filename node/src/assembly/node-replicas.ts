@@ -196,6 +196,7 @@ export function spawnSupervisor(
           health.dropped(shard)
         },
         removed: (topicId, replicaId) => registrar.confirmDrop(topicId, replicaId),
+        isCaughtUp: () => health.isCaughtUp,
         whenCaughtUp: registrar.sharedCatchUp(),
         lost: (shard, replicaId) => registrar.replaceReplica(shard, replicaId),
         replicasChanged: (shard, now, done) => registrar.replicasChanged(shard, now, done),

@@ -45,6 +45,8 @@ export interface SupervisorOptions extends PartitionDependencies {
   /** This node's incarnation, as 16 hex digits. */
   readonly incarnation: string
   readonly metadata: () => MetadataMachine
+  /** Returns true if `metadata` includes every change that was committed before this process started. */
+  isCaughtUp(): boolean
   /** The replica id of each shard that has files on disk. The supervisor keeps the map up to date. */
   readonly files: Map<ShardKey, number>
   /**
@@ -233,7 +235,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     if (isDropped || replica.state === 'amnesiac') this.#start.ended(replica)
     if (isDropped) return
     if (replica.state === 'running') this.#run(replica, assignment)
-    else if (replica.state === 'creating') this.#create(replica, assignment)
+    else if (replica.state === 'creating') this.#createIfAssigned(replica, assignment)
     else {
       const { self } = this.#context
       this.#options.whenCaughtUp(() => self.reply({ type: 'missed', replica }))
@@ -286,6 +288,43 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     )
   }
 
+  /**
+   * Creates a replica if the metadata still assigns it to this node after catching up. Older metadata may list a
+   * replica that the previous process has deleted, and `executedIndex` does not always cover such a replica. It must
+   * not come back, because it would have forgotten its votes and entries.
+   */
+  #createIfAssigned(replica: HostedReplica, assignment: Assignment): void {
+    const decide = (isAssigned: boolean): void => {
+      if (this.#directory.get(replica.shard) !== replica) return
+      if (isAssigned) this.#create(replica, assignment)
+      else this.#cancelCreation(replica)
+    }
+    if (this.#options.isCaughtUp()) {
+      decide(this.#isAssigned(replica))
+      return
+    }
+    const { self } = this.#context
+    this.#options.whenCaughtUp(() => {
+      const isAssigned = this.#isAssigned(replica)
+      self.reply({ type: 'continue', run: () => decide(isAssigned) })
+    })
+  }
+
+  /** Returns false if the metadata shows that a replica, which was assigned to this node, has since been removed. */
+  #isAssigned({ shard, replicaId, createdIndex }: HostedReplica): boolean {
+    const machine = this.#options.metadata()
+    // A metadata actor that has restarted may not have applied the assignment again yet.
+    if (machine.applied.index < createdIndex) return true
+    return machine.assignmentOf(shard, this.#options.node)?.replicaId === replicaId
+  }
+
+  #cancelCreation(replica: HostedReplica): void {
+    replica.state = 'gone'
+    this.#carriedOut(replica)
+    this.#start.ended(replica)
+    this.#askLook()
+  }
+
   #create(replica: HostedReplica, assignment: Assignment): void {
     const { self } = this.#context
     const { shard, replicaId, configuration, initial, afterRestore } = assignment
@@ -331,8 +370,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   #created(assignment: Assignment, error: Error | undefined): void {
     const replica = this.#directory.get(assignment.shard)
     if (replica?.state !== 'creating') return
-    const { metadata, node } = this.#options
-    const isWanted = metadata().assignmentOf(replica.shard, node)?.replicaId === replica.replicaId
+    const isWanted = this.#isAssigned(replica)
     if (error !== undefined) {
       this.#event('replica.create-failed', replica.shard, { reason: error.message })
       if (isWanted) this.#later(() => this.#create(replica, assignment))
@@ -596,7 +634,8 @@ class ReplicaDrops {
 
 /**
  * Returns whether `executedIndex` covers the replica's creation. If its files were deleted before that and the node
- * crashed, older metadata would make the node create it again, without the votes and entries that it had.
+ * crashed, the node would take a replica that is still assigned for a new one, and create it without its votes and
+ * entries.
  */
 function mayDeleteFiles({ createdIndex }: HostedReplica, executedIndex: number): boolean {
   return createdIndex <= executedIndex

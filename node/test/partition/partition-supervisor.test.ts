@@ -27,6 +27,7 @@ const unheard = { leaderChanged: () => {}, retentionHeld: () => {}, halted: () =
 
 const alone = {
   shared: noGroups(),
+  addressOf: () => undefined,
   rpc: { call: () => {} },
   clusterClock: { monotonicMs: () => 0, wallMs: () => 0 },
 }
@@ -41,6 +42,7 @@ const dependencies = {
 
 class Rig {
   readonly metadata = new MetadataBuilder(3)
+  isCaughtUp = true
   caughtUp = (run: () => void): void => run()
   readonly simulation = new Simulation('supervisor')
   readonly host = this.simulation.host('n1')
@@ -115,7 +117,6 @@ class Rig {
             admitsSnapshot: () => true,
             ...alone,
             isGone: () => false,
-            addressOf: () => undefined,
             trustedWallMs: () => undefined,
             events: unheard,
             journal: { event: (name) => this.events.push(name) },
@@ -126,6 +127,7 @@ class Rig {
             dropping: () => {},
             removed: (topicId, replicaId) =>
               this.removed.push(replicaId === undefined ? topicId : `${topicId}.${replicaId}`),
+            isCaughtUp: () => this.isCaughtUp,
             whenCaughtUp: (run) => this.caughtUp(run),
             lost: ({ topicId, partition }, replicaId) =>
               this.lost.push(`${topicId}-${partition}.${replicaId}`),
@@ -263,6 +265,28 @@ describe('creation', () => {
     expect(rig.drops.map(({ key }) => key)).toEqual([`${topicId}-0`])
   })
 
+  test('a new replica runs even if the metadata briefly goes back to a checkpoint without it', () => {
+    const topicId = rig.create('a', 1)
+    rig.machine = new MetadataBuilder(3).machine
+    rig.created()
+    rig.machine = rig.metadata.machine
+    rig.reconcile()
+    expect(rig.directory.ref({ topicId, partition: 0 })).toBeDefined()
+    expect(rig.failures).toEqual([])
+  })
+
+  test('a replica that is deleted while it waits for its turn is never created', () => {
+    rig.create('many', 130)
+    rig.remove('many')
+    rig.pass(500)
+    expect(rig.creations).toHaveLength(128)
+    for (const { done } of rig.creations.splice(0)) done()
+    rig.pass(1000)
+    for (const { done } of rig.drops.splice(0)) done()
+    rig.turn()
+    expect(rig.removed).toEqual([1])
+  })
+
   test.each(['deleted', 'given up'])(
     'a replica that is %s keeps its files until the executed index covers its creation',
     (why) => {
@@ -282,6 +306,35 @@ describe('creation', () => {
 })
 
 describe('start', () => {
+  test.each([true, false])(
+    'stale metadata does not bring back a replica that an earlier process deleted (reported: %s)',
+    (isReported) => {
+      // The executed index covers neither topic, because the earlier process could not create the first.
+      const rig = new Rig(new Map(), 0)
+      const waiting: (() => void)[] = []
+      rig.isCaughtUp = false
+      rig.caughtUp = (run) => waiting.push(run)
+      const pending = rig.create('pending', 1)
+      const topicId = rig.create('deleted', 1)
+      expect(rig.creations).toEqual([])
+      rig.metadata.remove('deleted')
+      if (isReported) {
+        const requestId = rig.metadata.requestId('n1')
+        rig.metadata.apply({ kind: 'confirm-drop', requestId, nodeId: 'n1', topicId })
+      }
+      for (const run of waiting) run()
+      rig.turn()
+      expect(rig.creations.map(({ key }) => key)).toEqual([`${pending}-0`])
+      rig.created()
+      rig.pass(1000)
+      for (const { done } of rig.drops) done()
+      rig.turn()
+      expect(rig.directory.running()).toHaveLength(1)
+      expect(rig.directory.settled).toBe(true)
+      expect(rig.removed).toEqual(isReported ? [] : [topicId])
+    },
+  )
+
   test('the executed index is saved if a crash came between it and the creation of a replica', () => {
     const scratch = new MetadataBuilder(3)
     scratch.create('a', 1)
