@@ -88,6 +88,19 @@ describe('simulation', () => {
     expect(seen).toEqual(['missed@50', 'future@100'])
   })
 
+  test('the turns of a paused host run in the order in which they were requested', () => {
+    const simulation = new Simulation('turns')
+    const host = simulation.host('n1')
+    const seen: string[] = []
+    host.pause()
+    host.nextTurn(() => seen.push('first'))
+    simulation.runUntil(50)
+    host.nextTurn(() => seen.push('second'))
+    host.resume()
+    simulation.runUntil(51)
+    expect(seen).toEqual(['first', 'second'])
+  })
+
   test('offset, jump and drift move the clocks they name and no other', () => {
     const simulation = new Simulation('clocks')
     const plain = simulation.host('plain')

@@ -5,7 +5,7 @@ import type { Random } from '../host.ts'
 import { keyedRandom } from '../random.ts'
 import { EventHash } from './event-hash.ts'
 import { type EventOwner, EventQueue, type SimulatedEvent } from './event-queue.ts'
-import { SimulatedHost, type SimulatedHostOptions } from './simulated-host.ts'
+import { eventClass, SimulatedHost, type SimulatedHostOptions } from './simulated-host.ts'
 
 /** Limits on the number of events, which make a runaway `Simulation` throw instead of running forever. */
 export interface SimulationBounds {
@@ -101,8 +101,11 @@ export class Simulation {
    */
   resume(event: SimulatedEvent): void {
     event.atMs = Math.max(event.atMs, this.now)
-    event.sequence = this.sequences
-    this.sequences += 1
+    // A turn keeps its place, so that one that was requested just before the pause ended cannot overtake it.
+    if (event.eventClass !== eventClass.turn) {
+      event.sequence = this.sequences
+      this.sequences += 1
+    }
     this.queue.push(event)
   }
 
