@@ -37,6 +37,8 @@ export class Sending {
   #acknowledged = 0
   #duplicates = 0
   #failed = 0
+  /** How many of the failed records may have been stored. */
+  #unknown = 0
   #bytesInFlight = 0
   /** Resolves when the results of all lines sent so far are known and printed. */
   #printed: Promise<void> = Promise.resolve()
@@ -83,6 +85,7 @@ export class Sending {
       (error: unknown) => {
         this.#failed += 1
         const outcome = error instanceof QuorateError ? error.outcome : 'unknown'
+        if (outcome === 'unknown') this.#unknown += 1
         this.#load.failed({ number, bytes: line, outcome })
         if (this.failure === undefined) {
           this.failure = atLine(error, number)
@@ -131,7 +134,8 @@ export class Sending {
     }
     const later = typed ? [] : this.#load.stepsToGoOn()
     if (this.failure !== undefined) {
-      process.stderr.write(`${count}, ${this.#failed} refused or unknown\n`)
+      const notStored = this.#failed - this.#unknown
+      process.stderr.write(`${count}, ${notStored} not stored, ${this.#unknown} unknown\n`)
       throw new GuidedError(this.failure, { ...correction(this.failure), later })
     }
     const rest = later.map((step) => `\nthen: ${step}`).join('')

@@ -141,7 +141,7 @@ describe('produce', () => {
     running.process.stdin!.write('one\n')
     const { exitCode, stderr } = await running.ended
     expect(exitCode).toBe(2)
-    expect(stderr).toContain('0 of 1 records acknowledged')
+    expect(stderr).toContain('0 of 1 records acknowledged, 1 not stored, 0 unknown')
   })
 
   test('sends what it has and says so when it is interrupted', async () => {
