@@ -12,7 +12,11 @@ import { delays } from '@quorate/node/partition/parts/delays'
 import { holds } from '@quorate/node/partition/parts/holds'
 import { parseShardKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { kafkaTopicName, topicOption } from '@quorate/protocol/private'
-import type { CommitHistory, TransactionStep } from '../../simulator/checkers/commit-history.ts'
+import type {
+  CommitHistory,
+  EntryFacts,
+  TransactionStep,
+} from '../../simulator/checkers/commit-history.ts'
 import { compactedTopicName } from '../../simulator/plan/plan-compaction.ts'
 import type { BackupImage, ImageRecord, PartitionImage } from './backup-image.ts'
 
@@ -39,6 +43,11 @@ export interface ObservedRestore {
   /** The histories of earlier restores of the same backup. */
   readonly siblings: readonly CommitHistory[]
   readonly own: CommitHistory
+  /**
+   * Each shard's entries before the new nodes first started. They include those that the restore added, which `own`
+   * lacks because no node applies them, and which retention may have deleted from `after`.
+   */
+  readonly formatted: ReadonlyMap<ShardKey, readonly EntryFacts[]>
   /** The records that the new cluster has committed, including those that retention has deleted since. */
   readonly committed: readonly (ImageRecord & { readonly shard: ShardKey })[]
   count(what: string, times?: number): void
@@ -149,12 +158,14 @@ function hasTopicOf({ backup }: BackupImage, key: ShardKey): boolean {
 }
 
 /** Returns all steps of transactions in a restored partition, since the partition was created in the old cluster. */
-function stepsOf({ before, after, old, own }: ObservedRestore, key: ShardKey): TransactionStep[] {
+function stepsOf(restore: ObservedRestore, key: ShardKey): TransactionStep[] {
+  const { before, after, old, own, formatted } = restore
   const was = before.partitions.get(key)!
   const retired = [...(old.logs.get(key)?.values() ?? [])].filter(
     ({ index }) => index <= was.shard.start.index,
   )
   const later = [
+    ...(formatted.get(key) ?? []).filter(({ index }) => index > was.shard.end.index),
     ...(after.partitions.get(key)?.entries ?? []),
     ...(own.logs.get(key)?.values() ?? []),
   ]
@@ -169,13 +180,6 @@ function checkTransactions(restore: ObservedRestore): string[] {
   const facts = new Set(
     keys.flatMap((key) => steps.get(key)!.map(({ kind, id }) => `${key} ${kind} ${id}`)),
   )
-  // A restore commits some shares itself. No node reports those entries, and retention may delete them, so the final
-  // state can be the only evidence.
-  for (const key of keys) {
-    const final = after.partitions.get(key)!.machine.part(holds)
-    for (const { id } of before.partitions.get(key)!.machine.part(holds).all())
-      if (final.stateOf(id) === 'committed') facts.add(`${key} commits ${id}`)
-  }
   const nameOf = (key: ShardKey): string => before.partitions.get(key)!.name
   const torn = new Map<string, string>()
   const wrong: string[] = []

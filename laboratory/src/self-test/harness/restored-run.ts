@@ -3,6 +3,9 @@
 import { simulatedEpochMs } from '@quorate/actors/testing'
 import { restoreNode } from '@quorate/backup/restore/restore-node'
 import { planRestore } from '@quorate/backup/restore/restore-plan'
+import { type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
+import { dumpStorage } from '@quorate/node/storage/offline/dump'
+import { type EntryFacts, factsOf } from '../../simulator/checkers/commit-history.ts'
 import { type ClusterOrigin, SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { dataFolder } from '../../simulator/cluster/simulated-node.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
@@ -42,7 +45,9 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   const plan = restoredPlan(old.plan, order.siblings.length + 1)
   const trace = (atMs: number, event: string, fields: object) =>
     old.trace(event, { ...fields, atMs })
-  const cluster = new SimulatedCluster(plan, old.traced ? trace : undefined, originOf(order))
+  const formatted = new Map<ShardKey, EntryFacts[]>()
+  const origin = originOf(order, formatted)
+  const cluster = new SimulatedCluster(plan, old.traced ? trace : undefined, origin)
   const { simulation, alarms } = cluster
   const startMs = simulation.nowMs
   if (cluster.clusterId === old.clusterId) alarms.push('it has the id of the old cluster')
@@ -79,7 +84,7 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   const after = cluster.violated ? undefined : imageNow(cluster, machine)
   if (after === undefined) return cluster
   const [{ observed }, elapsedMs] = [traffic, simulation.nowMs - startMs]
-  alarms.push(...checkRestore({ ...order, after, own, committed, elapsedMs, observed }))
+  alarms.push(...checkRestore({ ...order, after, own, formatted, committed, elapsedMs, observed }))
   alarms.push(...(kafka?.checkRestored({ before, committed }) ?? []))
   return cluster
 }
@@ -103,12 +108,22 @@ function restoredPlan(
   }
 }
 
-function originOf({ before: { backup }, timeMs }: RestoreOrder): ClusterOrigin {
+/** Returns an origin that restores each node from the backup, and puts the entries on its disk into `formatted`. */
+function originOf(
+  { before: { backup }, timeMs }: RestoreOrder,
+  formatted: Map<ShardKey, EntryFacts[]>,
+): ClusterOrigin {
   const request = { backupFolder: backup.folder, backupId: backup.manifest.id, nowMs: timeMs }
   return {
     startMs: timeMs - simulatedEpochMs,
     plan: (fresh) => planRestore(backup.disk, fresh, request).plan,
-    format: (disk, plan, node) => restoreNode(disk, plan, node, dataFolder, backup),
+    format: (disk, plan, node) => {
+      restoreNode(disk, plan, node, dataFolder, backup)
+      for (const log of dumpStorage(disk, dataFolder).groups) {
+        const key = shardKey(log.group)
+        if (!formatted.has(key)) formatted.set(key, Array.from(log.entries(), factsOf))
+      }
+    },
   }
 }
 
