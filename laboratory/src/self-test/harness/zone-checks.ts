@@ -55,6 +55,8 @@ export class ZoneChecks {
 
   /** Rebalances the cluster, and waits until it has finished and names no avoidable risk. */
   spread(): boolean {
+    // A cluster that was formed at a low feature level may only now reach the level of zones.
+    if (!this.#cluster.waitUntil(() => this.#cluster.zones.areRecorded, spreadMs)) return false
     const { reader } = this.#workload
     let isSpread = false
     const check = (): void =>

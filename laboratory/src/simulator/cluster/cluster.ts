@@ -37,6 +37,7 @@ import { SimulatedProbes } from './simulated-probes.ts'
 import type { Aim } from './targets.ts'
 import { TimerWitness } from './timer-witness.ts'
 import { tracedEnvironment } from './traced-environment.ts'
+import { ZoneWitness } from './zone-witness.ts'
 
 /** Receives every notable event of a run, for people who want to inspect that run. */
 export type Trace = (atMs: number, event: string, fields: object) => void
@@ -132,6 +133,7 @@ export class SimulatedCluster implements Aim {
   readonly growth: GrowthWitness = new GrowthWitness(() => this.simulation.nowMs)
   readonly compaction: CompactionWitness = new CompactionWitness()
   readonly kafka: KafkaWitness = new KafkaWitness()
+  readonly zones: ZoneWitness = new ZoneWitness()
   /** Descriptions of failures that a correct node or client never has. Each counts as a violation. */
   readonly alarms: string[] = []
   /** How many node processes have exited on their own. */
@@ -374,7 +376,8 @@ export class SimulatedCluster implements Aim {
     const compacted = this.plan.compaction ? this.compaction.of(grown) : grown
     const second = timers ? this.timers.of(node, compacted) : compacted
     const third = backup ? this.backups.of(node, second) : second
-    const witness = kafka ? this.kafka.of(node, third) : third
+    const zoned = this.plan.zones ? this.zones.of(node, third) : third
+    const witness = kafka ? this.kafka.of(node, zoned) : zoned
     const environment = { ...given, ...this.fabric?.node(node), ...(witness && { witness }) }
     if (!this.traced) return environment
     const tell = (event: string, fields: object): void => this.trace(event, fields)
