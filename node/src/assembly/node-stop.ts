@@ -59,30 +59,64 @@ function handOver(
   })
   const isDraining = node.draining?.() === true
   if (!isDraining && (awaited.length === 0 || node.monotonicMs() >= untilMs)) {
-    node.dismissClients(() => checkpoint(node))
+    finish(node)
     return
   }
-  for (const ref of [node.metadata, ...node.partitions()]) ref.send({ type: 'transfer', to: 0 })
+  transferAll(node)
   node.after(limits.handOverRetryMs, () =>
     isDraining ? stopNode(node) : handOver(node, untilMs, firstTerms),
   )
 }
 
-function checkpoint(node: StoppedNode): void {
+function transferAll(node: StoppedNode): void {
+  for (const ref of [node.metadata, ...node.partitions()]) ref.send({ type: 'transfer', to: 0 })
+}
+
+/**
+ * Dismisses the clients, writes checkpoints and closes the node. The node can win elections until its links close,
+ * but it refuses writes, so it keeps handing over its leaderships.
+ */
+function finish(node: StoppedNode): void {
+  let isClosed = false
+  const handOverAgain = (): void => {
+    if (isClosed) return
+    if (node.leaderships().length > 0) transferAll(node)
+    node.after(limits.handOverRetryMs, handOverAgain)
+  }
+  node.after(limits.handOverRetryMs, handOverAgain)
+  node.dismissClients(() =>
+    checkpoint(node, () => {
+      isClosed = true
+      close(node)
+    }),
+  )
+}
+
+/** Calls `done` once, when every replica has written a checkpoint or has been deleted, or when the time is up. */
+function checkpoint(node: StoppedNode, done: () => void): void {
   const refs = [node.metadata, ...node.partitions()]
-  let open = refs.length
+  const awaited = new Set(refs.map(({ path }) => path))
   let ended = false
-  const end = () => {
+  const end = (): void => {
     if (ended) return
     ended = true
-    close(node)
+    done()
   }
-  const respond = () => {
-    open -= 1
-    if (open === 0) node.after(0, end)
+  const finished = (path: string): void => {
+    if (awaited.delete(path) && awaited.size === 0) node.after(0, end)
+  }
+  const skipDeleted = (): void => {
+    if (ended) return
+    const running = new Set([node.metadata, ...node.partitions()].map(({ path }) => path))
+    for (const path of awaited) if (!running.has(path)) finished(path)
+    node.after(limits.handOverRetryMs, skipDeleted)
   }
   node.after(limits.handOverMs, end)
-  for (const ref of refs) if (!ref.reply({ type: 'checkpoint', respond })) respond()
+  node.after(limits.handOverRetryMs, skipDeleted)
+  for (const ref of refs) {
+    const respond = (): void => finished(ref.path)
+    if (!ref.reply({ type: 'checkpoint', respond })) respond()
+  }
 }
 
 /** Closes the mesh, the replicas and then storage. Storage comes last, because nothing may use it once it is closed. */

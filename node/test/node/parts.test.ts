@@ -143,6 +143,31 @@ describe('stop', () => {
     expect(steps.filter((step) => step === 'storage closing')).toHaveLength(1)
   })
 
+  test('does not wait for the checkpoint of a replica that is deleted meanwhile', () => {
+    stopNode(node)
+    const remaining = node.partitions().slice(0, 1)
+    node.partitions = () => remaining
+    checkpoints[0]!()
+    pass(limits.handOverRetryMs)
+    expect(steps).not.toContain('mesh closed')
+    checkpoints[1]!()
+    pass(1)
+    expect(steps).toContain('mesh closed')
+  })
+
+  test.each(['dismisses its clients', 'writes checkpoints'])(
+    'hands over a leadership that the node wins while it %s',
+    (step) => {
+      if (step === 'dismisses its clients') node.dismissClients = (done) => node.after(1000, done)
+      stopNode(node)
+      leading = true
+      pass(limits.handOverRetryMs)
+      expect(steps).toContain('metadata transfer')
+      pass(60_000)
+      expect(steps.at(-1)).toBe('storage closing')
+    },
+  )
+
   test('waits for no hand-over for ever', () => {
     leading = true
     stopNode(node)
