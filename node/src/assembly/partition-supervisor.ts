@@ -32,6 +32,8 @@ export type SupervisorMessage =
   | { readonly type: 'look' }
   /** The metadata has caught up and still assigns the replica to this node, but the replica has no files. */
   | { readonly type: 'missed'; readonly replica: HostedReplica }
+  /** A linearizable read of the metadata has finished at this index. */
+  | { readonly type: 'caught-up'; readonly index: number }
   | { readonly type: 'retry' }
   | { readonly type: 'begin-more' }
   /** The replica has learned who its leader is. */
@@ -73,6 +75,9 @@ export interface SupervisorOptions extends PartitionDependencies {
   lost(shard: ShardId, replicaId: number): void
 }
 
+/** A replica that is in the directory, but has not been started yet. */
+type NewReplica = readonly [HostedReplica, Assignment]
+
 /** The delay before a failed disk operation is retried. */
 const retryMs = 1000
 const campaignAttempts = 8
@@ -81,8 +86,12 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   readonly #options: SupervisorOptions
   readonly #directory: PartitionDirectory
   #context!: ActorContext<SupervisorMessage>
-  /** The highest metadata index that has been reconciled. The supervisor never acts on an older state. */
-  #seenIndex = 0
+  /** The ids of the replicas that the last reconciled metadata assigns to this node. */
+  #assigned: ReadonlySet<number> = new Set()
+  /** A metadata index that covers everything committed before this process started. It is infinite until one is known. */
+  #caughtUpIndex = Number.POSITIVE_INFINITY
+  /** The replicas whose creation waits until the metadata has caught up. */
+  #deferred: readonly NewReplica[] = []
   /** Maps a metadata index to the number of replicas that its entry assigned and that are still being created. */
   readonly #creating = new Map<number, number>()
   /** Whether some replica has files, but the stored `executedIndex` may not cover its creation yet. */
@@ -125,6 +134,10 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
         this.#drops.confirm()
         this.#reconcile()
         return
+      case 'caught-up':
+        this.#caughtUpIndex = message.index
+        this.#reconcile()
+        return
       case 'created':
         this.#created(message.assignment, message.error)
         return
@@ -161,8 +174,8 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     const { metadata, node, incarnation } = this.#options
     const machine = metadata()
     // Ignore an older state. The metadata actor goes back to its last checkpoint when it restarts.
-    if (machine.applied.index < this.#seenIndex) return
-    this.#seenIndex = machine.applied.index
+    if (machine.applied.index < this.#directory.reconciledIndex) return
+    this.#directory.reconciledIndex = machine.applied.index
     // Assignments to another incarnation of this node id do not apply to this one.
     if (machine.nodeById(node)?.incarnation !== incarnation) return
     const assignments = machine.assignmentsOf(node)
@@ -170,11 +183,30 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
       .filter((assignment) => this.#isNew(assignment))
       .map((assignment) => [this.#enter(assignment), assignment] as const)
     this.#saveExecuted()
-    this.#start.add(ordered)
+    this.#assigned = new Set(assignments.map(({ replicaId }) => replicaId))
+    this.#startOrDefer(ordered)
     const orders = machine.dropOrdersOf(node)
     for (const order of orders) this.#drops.carryOut(order)
     this.#drops.forget([...assignments, ...orders])
     this.#tellPlaces(machine)
+  }
+
+  /**
+   * Starts replicas, but creates none until the metadata has caught up. Older metadata may list a replica that an
+   * earlier process has deleted, and `executedIndex` does not always cover such a replica. It must not come back,
+   * because it would have forgotten its votes and entries.
+   */
+  #startOrDefer(added: readonly NewReplica[]): void {
+    const { isCaughtUp, whenCaughtUp, metadata } = this.#options
+    const wasWaiting = this.#deferred.length > 0
+    const all = [...this.#deferred, ...added]
+    const mayCreate = isCaughtUp() || this.#directory.reconciledIndex >= this.#caughtUpIndex
+    const mustWait = ([{ state }]: NewReplica): boolean => state === 'creating' && !mayCreate
+    this.#deferred = all.filter(mustWait)
+    this.#start.add(all.filter((each) => !mustWait(each)))
+    if (wasWaiting || this.#deferred.length === 0) return
+    const { self } = this.#context
+    whenCaughtUp(() => self.reply({ type: 'caught-up', index: metadata().applied.index }))
   }
 
   /**
@@ -235,8 +267,10 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     if (isDropped || replica.state === 'amnesiac') this.#start.ended(replica)
     if (isDropped) return
     if (replica.state === 'running') this.#run(replica, assignment)
-    else if (replica.state === 'creating') this.#createIfAssigned(replica, assignment)
-    else {
+    else if (replica.state === 'creating') {
+      if (this.#assigned.has(replica.replicaId)) this.#create(replica, assignment)
+      else this.#cancelCreation(replica)
+    } else {
       const { self } = this.#context
       this.#options.whenCaughtUp(() => self.reply({ type: 'missed', replica }))
     }
@@ -257,10 +291,6 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   #giveUp(replica: HostedReplica): void {
     const { shard, ref } = replica
     if (this.#directory.get(shard) !== replica || replica.state !== 'running') return
-    if (!mayDeleteFiles(replica, this.#executedBut(undefined))) {
-      this.#later(() => this.#giveUp(replica))
-      return
-    }
     replica.state = 'dropping'
     this.#options.dropping(shard)
     const { self } = this.#context
@@ -272,6 +302,12 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   #empty(replica: HostedReplica): void {
     const { storage, files } = this.#options
     const { shard, replicaId } = replica
+    // A tombstone has taken over the deletion.
+    if (this.#directory.get(shard) !== replica) return
+    if (!mayDeleteFiles(replica, this.#executedBut(undefined))) {
+      this.#later(() => this.#empty(replica))
+      return
+    }
     const { self } = this.#context
     const emptied = (error: Error | undefined): void => {
       if (error !== undefined) {
@@ -286,36 +322,6 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     storage.dropReplica(shard, replicaId, this.#executedBut(undefined), (error) =>
       self.reply({ type: 'continue', run: () => emptied(error) }),
     )
-  }
-
-  /**
-   * Creates a replica if the metadata still assigns it to this node after catching up. Older metadata may list a
-   * replica that the previous process has deleted, and `executedIndex` does not always cover such a replica. It must
-   * not come back, because it would have forgotten its votes and entries.
-   */
-  #createIfAssigned(replica: HostedReplica, assignment: Assignment): void {
-    const decide = (isAssigned: boolean): void => {
-      if (this.#directory.get(replica.shard) !== replica) return
-      if (isAssigned) this.#create(replica, assignment)
-      else this.#cancelCreation(replica)
-    }
-    if (this.#options.isCaughtUp()) {
-      decide(this.#isAssigned(replica))
-      return
-    }
-    const { self } = this.#context
-    this.#options.whenCaughtUp(() => {
-      const isAssigned = this.#isAssigned(replica)
-      self.reply({ type: 'continue', run: () => decide(isAssigned) })
-    })
-  }
-
-  /** Returns false if the metadata shows that a replica, which was assigned to this node, has since been removed. */
-  #isAssigned({ shard, replicaId, createdIndex }: HostedReplica): boolean {
-    const machine = this.#options.metadata()
-    // A metadata actor that has restarted may not have applied the assignment again yet.
-    if (machine.applied.index < createdIndex) return true
-    return machine.assignmentOf(shard, this.#options.node)?.replicaId === replicaId
   }
 
   #cancelCreation(replica: HostedReplica): void {
@@ -343,7 +349,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
 
   /** Returns the metadata index up to which this node has created all assigned replicas, not counting `replica`. */
   #executedBut(replica: HostedReplica | undefined): number {
-    let index = this.#seenIndex
+    let index = this.#directory.reconciledIndex
     for (const [createdIndex, count] of this.#creating) {
       const others = createdIndex === replica?.createdIndex ? count - 1 : count
       if (others > 0) index = Math.min(index, createdIndex - 1)
@@ -370,7 +376,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   #created(assignment: Assignment, error: Error | undefined): void {
     const replica = this.#directory.get(assignment.shard)
     if (replica?.state !== 'creating') return
-    const isWanted = this.#isAssigned(replica)
+    const isWanted = this.#assigned.has(replica.replicaId)
     if (error !== undefined) {
       this.#event('replica.create-failed', replica.shard, { reason: error.message })
       if (isWanted) this.#later(() => this.#create(replica, assignment))
@@ -473,7 +479,7 @@ interface PacedStartOwner {
  */
 class PacedStart {
   readonly #owner: PacedStartOwner
-  #waiting: (readonly [HostedReplica, Assignment])[] = []
+  #waiting: NewReplica[] = []
   /** The replicas that have started and have no leader yet. */
   readonly #open = new Set<HostedReplica>()
 
@@ -481,7 +487,7 @@ class PacedStart {
     this.#owner = owner
   }
 
-  add(ordered: readonly (readonly [HostedReplica, Assignment])[]): void {
+  add(ordered: readonly NewReplica[]): void {
     if (ordered.length === 0) return
     this.#waiting = [...this.#waiting, ...ordered]
     this.#next()

@@ -9,9 +9,10 @@ import type { PartitionMessage } from './partition-message.ts'
 type RaftArrival = Extract<PartitionMessage, { type: 'raft' }>
 
 /**
- * A replica is `creating` while its files are created, and `running` while it has an actor. It is
- * `dropping` while its files are removed, because its topic was deleted or it has left its shard,
- * and then `gone`. An `amnesiac` replica should exist, but its files are missing.
+ * A replica is `creating` until its files exist, and `running` while it has an actor. It is
+ * `dropping` while its files are removed, because its topic was deleted or it has left its shard.
+ * It is `gone` after that, or if it was removed before its creation began. An `amnesiac` replica
+ * should exist, but its files are missing.
  */
 export type ReplicaPhase = 'creating' | 'running' | 'dropping' | 'gone' | 'amnesiac'
 
@@ -45,6 +46,11 @@ export function keepVoteRequest(replica: HostedReplica, arrival: RaftArrival): v
 }
 
 export class PartitionDirectory {
+  /**
+   * The highest metadata index with which the supervisor has reconciled the replicas. It is kept here so that the
+   * supervisor never acts on an older state, even after it has restarted.
+   */
+  reconciledIndex = 0
   /** The replicas by topic id, then by partition. */
   readonly #topics = new Map<number, (HostedReplica | undefined)[]>()
 

@@ -306,6 +306,18 @@ describe('creation', () => {
 })
 
 describe('start', () => {
+  test('replicas are still created in waves after a long wait for the metadata', () => {
+    const rig = new Rig()
+    const waiting: (() => void)[] = []
+    rig.isCaughtUp = false
+    rig.caughtUp = (run) => waiting.push(run)
+    rig.create('many', 400)
+    rig.pass(4000)
+    for (const run of waiting) run()
+    rig.turn()
+    expect(rig.creations).toHaveLength(128)
+  })
+
   test.each([true, false])(
     'stale metadata does not bring back a replica that an earlier process deleted (reported: %s)',
     (isReported) => {
@@ -470,6 +482,22 @@ describe('deletion', () => {
     rig.drops.shift()!.done()
     rig.turn()
     expect(rig.removed).toHaveLength(1)
+  })
+
+  test('an older state of the metadata brings nothing back when the supervisor restarts', () => {
+    const rig = new Rig()
+    const old = new MetadataBuilder(3)
+    old.create('a', 1)
+    rig.create('a', 1)
+    rig.created()
+    rig.remove('a')
+    rig.drops.shift()!.done()
+    rig.turn()
+    rig.machine = old.machine
+    rig.ref.send({ type: 'continue', run: () => expect.fail('a defect') })
+    rig.pass(5000)
+    expect(rig.failures).toHaveLength(1)
+    expect(rig.creations).toEqual([])
   })
 
   test('an older state of the metadata brings nothing back', () => {
