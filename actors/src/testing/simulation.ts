@@ -101,7 +101,7 @@ export class Simulation {
    */
   resume(event: SimulatedEvent): void {
     event.atMs = Math.max(event.atMs, this.now)
-    // A turn keeps its place, so that one that was requested just before the pause ended cannot overtake it.
+    // A turn keeps its place, because a later turn of the same host may already be in the queue.
     if (event.eventClass !== eventClass.turn) {
       event.sequence = this.sequences
       this.sequences += 1

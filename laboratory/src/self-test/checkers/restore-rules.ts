@@ -44,8 +44,8 @@ export interface ObservedRestore {
   readonly siblings: readonly CommitHistory[]
   readonly own: CommitHistory
   /**
-   * Each shard's entries before the new nodes first started. They include those that the restore added, which `own`
-   * lacks because no node applies them, and which retention may have deleted from `after`.
+   * Each shard's entries before the new nodes first started, including the entries that the restore added. `own`
+   * lacks those entries because no node applies them, and retention may have deleted them from `after`.
    */
   readonly formatted: ReadonlyMap<ShardKey, readonly EntryFacts[]>
   /** The records that the new cluster has committed, including those that retention has deleted since. */

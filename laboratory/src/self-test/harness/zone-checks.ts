@@ -26,7 +26,7 @@ export class ZoneChecks {
     this.#workload = workload
   }
 
-  /** True once every node is ready, which means that the metadata has its zone. */
+  /** True once every node is ready. From feature level 6 on, the metadata then has every node's zone. */
   get isFormed(): boolean {
     const { nodes } = this.#cluster
     return nodes.every(({ broker }) => broker?.ready().every(({ ok }) => ok))
@@ -55,7 +55,7 @@ export class ZoneChecks {
 
   /** Rebalances the cluster, and waits until it has finished and names no avoidable risk. */
   spread(): boolean {
-    // A cluster that was formed at a low feature level may only now reach the level of zones.
+    // A cluster that was formed at a low feature level may only now reach the level that supports zones.
     if (!this.#cluster.waitUntil(() => this.#cluster.zones.areRecorded, spreadMs)) return false
     const { reader } = this.#workload
     let isSpread = false
