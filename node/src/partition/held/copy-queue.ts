@@ -230,11 +230,13 @@ export class DiskAllowance {
 
 /** One read covers at most this many neighbouring entries, and about this many bytes. */
 const [nearEntries, readBytes] = [16, 256 * 1024]
+/** Every read waits in the node's queue for background IO. Reads that are in flight together wait only once. */
+const readsInFlightMax = 4
 
 /**
- * Reads held batches in log order, reading each entry once. It calls `done` synchronously if all
- * entries are still in memory, as those of short transactions are. If a read fails, the remaining
- * batches are undefined.
+ * Reads held batches from the log, reading each entry once. It calls `done` synchronously if all
+ * entries are still in memory, as those of short transactions are. If a read fails, its batches
+ * are undefined, and other batches may be too.
  */
 export function readHeld(
   { host, runLater }: Pick<LeaderContext, 'host' | 'runLater'>,
@@ -246,32 +248,49 @@ export function readHeld(
   for (const [at, { index }] of places.entries()) {
     if (wanted.get(index)?.push(at) === undefined) wanted.set(index, [at])
   }
-  const left = [...wanted.keys()].sort((one, other) => other - one)
-  const take = (entries: readonly LogEntry[], isKept: boolean): void => {
-    const before = left.length
+  const waiting = spansOf([...wanted.keys()]).reverse()
+  let inFlight = 0
+  const take = (span: number[], entries: readonly LogEntry[], isKept: boolean): void => {
+    const before = span.length
     for (const { index, type, payload } of entries) {
-      if (index !== left.at(-1) || type !== EntryType.compound) continue
+      if (index !== span[0] || type !== EntryType.compound) continue
       const { held } = sectionsOf(payload)!
-      for (const at of wanted.get(left.pop()!)!) batches[at] = batchAt(held, places[at]!, isKept)
+      for (const at of wanted.get(span.shift()!)!) batches[at] = batchAt(held, places[at]!, isKept)
     }
-    if (left.length === before) left.length = 0
+    if (span.length === before) waiting.length = 0
+    else if (span.length > 0) waiting.push(span)
+  }
+  const readEnded = (): void => {
+    inFlight -= 1
+    readOn()
   }
   const readOn = (): void => {
-    while (left.length > 0) {
-      const before = left.length
-      const index = left.at(-1)!
-      const last = left.slice(-nearEntries).find((near) => near < index + nearEntries)!
+    while (waiting.length > 0 && inFlight < readsInFlightMax) {
+      const span = waiting.pop()!
+      const limit = { index: span.at(-1)!, bytes: readBytes }
       let inline = true
-      host.log.read({ index }, { index: last, bytes: readBytes }, (_error, _previous, entries) => {
-        take(entries, inline)
-        if (!inline) runLater(readOn)
+      inFlight += 1
+      host.log.read({ index: span[0]! }, limit, (_error, _previous, entries) => {
+        take(span, entries, inline)
+        if (inline) inFlight -= 1
+        else runLater(readEnded)
       })
       inline = false
-      if (left.length === before) return
     }
-    done(batches)
+    if (inFlight === 0) done(batches)
   }
   readOn()
+}
+
+/** Sorts log indexes, and splits them into groups that one read can cover. */
+function spansOf(indexes: readonly number[]): number[][] {
+  const spans: number[][] = []
+  for (const index of indexes.toSorted((one, other) => one - other)) {
+    const last = spans.at(-1)
+    if (last !== undefined && index < last[0]! + nearEntries) last.push(index)
+    else spans.push([index])
+  }
+  return spans
 }
 
 /**
