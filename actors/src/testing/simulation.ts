@@ -101,7 +101,7 @@ export class Simulation {
    */
   resume(event: SimulatedEvent): void {
     event.atMs = Math.max(event.atMs, this.now)
-    // A turn keeps its place, because a later turn of the same host may already be in the queue.
+    // A `nextTurn` callback keeps its sequence number, so that a host's callbacks run in the order of their requests.
     if (event.eventClass !== eventClass.turn) {
       event.sequence = this.sequences
       this.sequences += 1

@@ -75,7 +75,7 @@ export interface SupervisorOptions extends PartitionDependencies {
   lost(shard: ShardId, replicaId: number): void
 }
 
-/** A replica that is in the directory, but has not been started yet. */
+/** A replica that is in the `PartitionDirectory`, but has not been started yet. */
 type NewReplica = readonly [HostedReplica, Assignment]
 
 /** The delay before a failed disk operation is retried. */
@@ -302,7 +302,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   #empty(replica: HostedReplica): void {
     const { storage, files } = this.#options
     const { shard, replicaId } = replica
-    // A tombstone has taken over the deletion.
+    // If the metadata has removed the replica meanwhile, `ReplicaDrops` deletes its files.
     if (this.#directory.get(shard) !== replica) return
     if (!mayDeleteFiles(replica, this.#executedBut(undefined))) {
       this.#later(() => this.#empty(replica))

@@ -230,7 +230,10 @@ export class DiskAllowance {
 
 /** One read covers at most this many neighbouring entries, and about this many bytes. */
 const [nearEntries, readBytes] = [16, 256 * 1024]
-/** Every read waits in the node's queue for background IO. Reads that are in flight together wait only once. */
+/**
+ * The maximum number of concurrent reads for one call of `readHeld`. On a busy disk, every read waits in the node's
+ * queue for background IO, and the waits of sequential reads would add up.
+ */
 const readsInFlightMax = 4
 
 /**
