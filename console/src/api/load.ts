@@ -14,6 +14,8 @@ export interface Loaded<Value> {
 export interface LoadOptions {
   /** If true, the request follows a change of the cluster within a second, whatever it costs. */
   readonly showsElections?: boolean
+  /** If true, the pauses between the requests do not grow with their cost. */
+  readonly ignoresCost?: boolean
 }
 
 const refreshes = new StateStore(0)
@@ -47,7 +49,7 @@ export function useLoad<Value>(
   key: string,
   load: (signal: AbortSignal, previous: Value | undefined) => Promise<Value>,
   everyMs: number | 'once' = 3000,
-  { showsElections = false }: LoadOptions = {},
+  { showsElections = false, ignoresCost = false }: LoadOptions = {},
 ): Loaded<Value> {
   const [state, setState] = useState<Loaded<Value> & { key?: string }>({})
   const latest = useRef(load)
@@ -56,18 +58,18 @@ export function useLoad<Value>(
     const poller = new Poller<Value>(
       (signal, previous) => latest.current(signal, previous),
       everyMs,
-      showsElections,
+      { showsElections, ignoresCost },
       (loaded) => setState({ ...loaded, key }),
     )
     return () => poller.stop()
-  }, [key, everyMs, showsElections])
+  }, [key, everyMs, showsElections, ignoresCost])
   return state.key === key ? state : {}
 }
 
 class Poller<Value> {
   readonly #load: (signal: AbortSignal, previous: Value | undefined) => Promise<Value>
   readonly #everyMs: number | 'once'
-  readonly #showsElections: boolean
+  readonly #options: Required<LoadOptions>
   readonly #report: (loaded: Loaded<Value>) => void
   readonly #stopped = new AbortController()
   readonly #subscriptions: readonly (() => void)[]
@@ -88,12 +90,12 @@ class Poller<Value> {
   constructor(
     load: (signal: AbortSignal, previous: Value | undefined) => Promise<Value>,
     everyMs: number | 'once',
-    showsElections: boolean,
+    options: Required<LoadOptions>,
     report: (loaded: Loaded<Value>) => void,
   ) {
     this.#load = load
     this.#everyMs = everyMs
-    this.#showsElections = showsElections
+    this.#options = options
     this.#report = report
     const ifRepeated = (start: () => void) => (): void => {
       if (everyMs !== 'once' || this.#data === undefined) start()
@@ -149,13 +151,14 @@ class Poller<Value> {
     this.#isLoading = false
     if (signal.aborted) return
     this.#report({ data: this.#data, error })
-    this.#scheduleAfter(error, takeCost(signal))
+    const costMs = takeCost(signal)
+    this.#scheduleAfter(error, this.#options.ignoresCost ? 0 : costMs)
   }
 
   #scheduleAfter(error: Error | undefined, costMs: number): void {
     const everyMs = this.#everyMs
     if (error === undefined) this.#costsMs = [costMs, ...this.#costsMs].slice(0, costsKept)
-    const restMs = earlyPauseMs(error ? [costMs] : this.#costsMs, this.#showsElections)
+    const restMs = earlyPauseMs(error ? [costMs] : this.#costsMs, this.#options.showsElections)
     this.#restedMs = performance.now() + restMs
     if (error !== undefined && !isRefusal(error)) {
       this.#startWithin(Math.max(retryMs, restMs))

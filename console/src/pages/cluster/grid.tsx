@@ -3,7 +3,7 @@ import type { PartitionSummary, ReplicaSummary } from '@quorate/protocol/private
 import type { VNode } from 'preact'
 import { useRef } from 'preact/hooks'
 import { allPages } from '../../api/client.ts'
-import { type Loaded, useLoad } from '../../api/load.ts'
+import { type Loaded, type LoadOptions, useLoad } from '../../api/load.ts'
 import { formatCount } from '../../text/format.ts'
 import { FilterField, Segments, useFilter, useQuery } from '../../ui/fields.tsx'
 import { Badge, None } from '../../ui/figures.tsx'
@@ -15,10 +15,14 @@ import { Await, Empty } from '../../ui/states.tsx'
 import { type Column, Table } from '../../ui/table.tsx'
 
 /** Loads the partitions of one topic, or of all of them. */
-export function usePartitions(topic?: string, everyMs = 3000): Loaded<readonly PartitionSummary[]> {
+export function usePartitions(
+  topic?: string,
+  everyMs = 3000,
+  options: LoadOptions = { showsElections: true },
+): Loaded<readonly PartitionSummary[]> {
   const load = (signal: AbortSignal): Promise<PartitionSummary[]> =>
     allPages('listPartitions', 'partitions', { topic }, signal)
-  return useLoad(`partitions ${topic}`, load, everyMs, { showsElections: true })
+  return useLoad(`partitions ${topic}`, load, everyMs, options)
 }
 
 /** A follower of a busy partition is always a few entries behind, which is no problem. */

@@ -29,7 +29,8 @@ export function PlaygroundPage(): VNode {
     (signal) => fetchJson<PlaygroundState>('GET', 'api/playground', undefined, signal),
     500,
   )
-  const partitions = usePartitions(undefined, 1000)
+  // The reported cost includes the node's work for the demo load, which must not delay the display of a new leader.
+  const partitions = usePartitions(undefined, 1000, { ignoresCost: true })
   const [last, setLast] = useState<{ line?: string | undefined; error?: Error }>({})
   const send: Send = (method, path, body, line) => {
     setLast({ line })
