@@ -110,6 +110,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     this.#drops = new ReplicaDrops(options, directory, {
       executed: () => this.#executedBut(undefined),
       inTurn: (run) => this.#context.self.reply({ type: 'continue', run }),
+      retire: (replica, done) => this.#retire(replica, done),
       later: (run) => this.#later(run),
       carriedOut: () => this.#askLook(),
     })
@@ -289,13 +290,31 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   }
 
   #giveUp(replica: HostedReplica): void {
-    const { shard, ref } = replica
+    const { shard } = replica
     if (this.#directory.get(shard) !== replica || replica.state !== 'running') return
     replica.state = 'dropping'
     this.#options.dropping(shard)
+    this.#retire(replica, () => this.#empty(replica))
+  }
+
+  /**
+   * Stops a replica's actor, and then calls `done`. An actor answers only the first request to stop, so a second call
+   * before that answer replaces the first call's `done`.
+   */
+  #retire(replica: HostedReplica, done: () => void): void {
+    const isRetiring = replica.afterRetirement !== undefined
+    replica.afterRetirement = done
+    if (isRetiring) return
+    const run = (): void => {
+      const { afterRetirement } = replica
+      delete replica.afterRetirement
+      afterRetirement?.()
+    }
+    const { ref } = replica
     const { self } = this.#context
-    const respond = () => self.reply({ type: 'continue', run: () => this.#empty(replica) })
-    if (ref?.reply({ type: 'retire', respond }) !== true) this.#empty(replica)
+    replica.ref = undefined
+    const respond = () => self.reply({ type: 'continue', run })
+    if (ref?.reply({ type: 'retire', respond }) !== true) run()
   }
 
   /** Deletes a replica's files. From then on it is treated as a replica whose files are lost, even after a crash. */
@@ -523,6 +542,8 @@ interface DropsOwner {
   executed(): number
   /** Runs a callback later, as a message of the supervisor actor. */
   inTurn(run: () => void): void
+  /** Stops a replica's actor, if it has one, and then calls `done`. */
+  retire(replica: HostedReplica, done: () => void): void
   /** Queues a callback to run at the next retry of failed disk operations. */
   later(run: () => void): void
   /** Called after a replica has been dropped, so that a new replica of the same shard can be created. */
@@ -572,8 +593,8 @@ class ReplicaDrops {
     this.#directory.put({ ...dropping, places: undefined, state: 'dropping' })
     this.#dependencies.dropping(shard)
     // The actor answers its pending writes before it stops. New requests can no longer reach it.
-    const respond = () => this.#owner.inTurn(() => this.#removeFiles(order))
-    if (present?.ref?.reply({ type: 'retire', respond }) !== true) this.#removeFiles(order)
+    if (present === undefined) this.#removeFiles(order)
+    else this.#owner.retire(present, () => this.#removeFiles(order))
   }
 
   #removeFiles(order: DropOrder): void {

@@ -32,6 +32,8 @@ export interface HostedReplica {
   settled: boolean
   /** The latest vote request from each peer that arrived before the actor existed. */
   early?: readonly RaftArrival[]
+  /** Continues the removal of the replica once its actor has stopped. */
+  afterRetirement?: () => void
 }
 
 /**

@@ -500,6 +500,27 @@ describe('deletion', () => {
     expect(rig.creations).toEqual([])
   })
 
+  test('a replica that is given up no longer counts as running', () => {
+    const rig = new Rig()
+    const topicId = rig.create('a', 1)
+    rig.created()
+    rig.ref.send({ type: 'give-up', replica: rig.directory.get({ topicId, partition: 0 })! })
+    rig.turn()
+    expect(rig.directory.running()).toEqual([])
+  })
+
+  test('a topic is deleted even if its replica is given up at the same moment', () => {
+    const rig = new Rig()
+    const topicId = rig.create('a', 1)
+    rig.created()
+    rig.ref.send({ type: 'give-up', replica: rig.directory.get({ topicId, partition: 0 })! })
+    rig.remove('a')
+    expect(rig.drops).toHaveLength(1)
+    rig.drops[0]!.done()
+    rig.turn()
+    expect(rig.removed).toEqual([topicId])
+  })
+
   test('an older state of the metadata brings nothing back', () => {
     const rig = new Rig()
     const old = new MetadataBuilder(3)
