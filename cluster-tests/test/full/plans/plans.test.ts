@@ -29,7 +29,7 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   // These seeds draw each scene, and a few plans of other kinds.
   'sim-held': { plansMin: 20, plansMax: 120 },
   // Seed 73 detects the mutant `settings-outlive-member`.
-  'sim-combined': { plansMin: 24, plansMax: 240, chosenSeeds: [73], promisingSeeds: [56] },
+  'sim-combined': { plansMin: 24, plansMax: 240, chosenSeeds: [73], promisingSeeds: [56, 67] },
   // These seeds draw one plan of each kind but `sim-life`.
   'sim-fabric': { plansMin: 9, plansMax: 9 },
   // These seeds build on every kind but `sim-life`. With the promising ones, a node receives timers in a snapshot.
