@@ -314,6 +314,21 @@ describe('leaders', () => {
     },
   )
 
+  test('a leader is found even if most nodes are cut off from it', () => {
+    const { world, topic, client, cluster } = setUp({ nodes: 6 })
+    const sender = new Sender(world, client)
+    sender.send('orders', 'before')
+    world.until(() => sender.settled)
+    cluster.moveLeader(topic, 0, undefined)
+    sender.send('orders', 'after')
+    world.until(() => client.openLinks.length === 4)
+    const others = cluster.nodes.filter(({ address }) => !client.openLinks.includes(address))
+    const known = others.map(({ id }) => id)
+    cluster.moveLeader(topic, 0, known[0], { known })
+    world.until(() => sender.settled, 5_000)
+    expect(texts(topic)).toEqual(['before', 'after'])
+  })
+
   test('a link that brings nothing for seconds is closed and opened again', () => {
     const { world, topic, client, cluster } = setUp({ nodes: 1 })
     const sender = new Sender(world, client)

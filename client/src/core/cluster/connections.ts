@@ -133,14 +133,13 @@ export class Connections {
   }
 
   /**
-   * Opens a link to one more node, unless a majority of the known nodes is connected. Call it when a node could not help,
-   * because all connected nodes may be on the minority side of a network partition.
+   * Opens a link to one more node. Call it when a node could not help, because a network partition may separate all
+   * connected nodes from the quorum. If one zone has most of the nodes, that can happen even to a majority of them.
    */
   reachFurther(): void {
     const known = [...new Set(this.#nodes.values())]
-    const open = known.filter((address) => this.isOpen(address)).length
-    // In a small cluster, the links that `#keepEnough` opens are a majority already.
-    if (2 * Math.max(open, this.#environment.limits.keptLinks) > known.length) return
+    // In a small cluster, the links that `#keepEnough` opens already reach a member of every quorum.
+    if (2 * this.#environment.limits.keptLinks > known.length) return
     const others = known.filter(
       (address) => (this.#peers.get(address)?.state ?? 'closed') === 'closed',
     )
