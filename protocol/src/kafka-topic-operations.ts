@@ -63,7 +63,7 @@ export const kafkaTopicOperations = {
     reply: encoded<{
       readonly clusterId: string
       readonly controllerId: number
-      /** True if the node cannot reach a majority of the nodes, so that another broker may know more. */
+      /** True if the node cannot reach a majority of the metadata voters, so that another broker may know more. */
       readonly isInMinority: boolean
       readonly brokers: readonly KafkaBroker[]
       readonly topics: readonly KafkaTopicRoute[]

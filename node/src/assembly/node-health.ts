@@ -4,6 +4,7 @@
 import type { NodeDamage } from '@quorate/protocol'
 import type { HealthCheck } from '../doors/http/routes.ts'
 import type { ClusterView, OwnStatus } from '../handlers/common/context.ts'
+import { reachesMetadataQuorum } from '../handlers/common/metadata.ts'
 import { kafkaLevel, zonesLevel } from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
 import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
@@ -95,7 +96,7 @@ export class NodeHealth {
       { name: 'replicas-recovered', ok: this.isCaughtUp && directory.settled },
       {
         name: 'mesh-up',
-        ok: peers >= Math.floor(nodes / 2),
+        ok: reachesMetadataQuorum(open.context()),
         detail: `${peers} of ${nodes - 1} peers connected`,
       },
       { name: 'metadata-leader-known', ok: this.metadataLeader.node !== undefined },

@@ -8,6 +8,7 @@ import {
   registerDoorMetrics,
   registerRouterMetrics,
 } from '../doors/nats/door-metrics.ts'
+import { reachesMetadataQuorum } from '../handlers/common/metadata.ts'
 import { backupTimeLevel } from '../limits/level.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { Metrics } from '../observe/metrics.ts'
@@ -411,11 +412,11 @@ function registerAvailabilityMetrics(metrics: Metrics, sources: AvailabilitySour
   )
 }
 
-function hasQuorum({ health, machine, open }: AvailabilitySources): boolean {
+function hasQuorum({ health, open }: AvailabilitySources): boolean {
   const { isUp } = open.context().cluster
   const leader = health.metadataLeader.node
   if (leader === undefined || !isUp(leader)) return false
-  return isMajority(machine.state.metadataPlaces.voters, ({ nodeId }) => isUp(nodeId))
+  return reachesMetadataQuorum(open.context())
 }
 
 function countPartitions(

@@ -15,7 +15,7 @@ import { natsAdapter } from '../doors/nats/operations.ts'
 import { MeshPeers } from '../doors/nats/peers.ts'
 import type { WireHandler, WireRequest } from '../doors/nats/wire.ts'
 import type { NodeContext } from '../handlers/common/context.ts'
-import { isMajorityUp } from '../handlers/common/metadata.ts'
+import { mayHaveQuorum } from '../handlers/common/metadata.ts'
 import { SettingsReview } from '../handlers/consumers/settings-review.ts'
 import { createDispatch, createPrecheck } from '../handlers/dispatch.ts'
 import { CoordinatorHandover } from '../handlers/kafka/coordinator-handover.ts'
@@ -386,9 +386,9 @@ export class BrokerNode {
 
   /** Samples the history of rates. A failure must not restart the watch, which also detects a stalled disk. */
   #sampleHistory(): void {
-    const { shared, members, background } = this.#parts
+    const { shared, background } = this.#parts
     try {
-      shared.history.tick(isMajorityUp(this.#context, members.ids()))
+      shared.history.tick(mayHaveQuorum(this.#context))
     } catch (error) {
       background.failed({ work: 'metrics', error })
     }

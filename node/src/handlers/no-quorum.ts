@@ -8,7 +8,7 @@ import type { AnyRequest, ApiCall } from '../api/request.ts'
 import { limits } from '../limits/limits.ts'
 import type { Needs } from './common/context.ts'
 
-import { isMajorityUp } from './common/metadata.ts'
+import { isMajorityUp, mayHaveQuorum } from './common/metadata.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata'>
 
@@ -117,9 +117,9 @@ function withReason({ group, verb }: AnyCall, error: QuorateError, reason: strin
   return new QuorateError(error.code, detail, { outcome: error.outcome })
 }
 
-/** Returns true if the metadata log and, if a topic is given, each of its partitions have a majority of nodes up. */
+/** Returns true if the cluster may have a quorum and, if a topic is given, each of its partitions has one. */
 function hasQuorum(context: Context, topicName: string | undefined): boolean {
   const topic = topicName === undefined ? undefined : context.metadata().topicByName(topicName)
   const places = topic?.partitions.map(({ replicas }) => replicas.map(({ nodeId }) => nodeId)) ?? []
-  return [context.cluster.nodeIds(), ...places].every((nodes) => isMajorityUp(context, nodes))
+  return mayHaveQuorum(context) && places.every((nodes) => isMajorityUp(context, nodes))
 }

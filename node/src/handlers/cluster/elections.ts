@@ -6,7 +6,7 @@ import type { AnyRequest } from '../../api/request.ts'
 import { deadlineIn, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { Needs } from '../common/context.ts'
-import { isMajorityUp } from '../common/metadata.ts'
+import { mayHaveQuorum } from '../common/metadata.ts'
 
 /** The longest wait. It covers a handover that fails and the election that follows, but no client's timeout. */
 const electionWaitMs = 1500
@@ -18,7 +18,7 @@ const firstPauseMs = 20
  * too few nodes are up for an election, so an outage is reported at once.
  */
 export function* afterElections<Report>(
-  context: Needs<'cluster'>,
+  context: Needs<'cluster' | 'metadata'>,
   request: AnyRequest,
   collect: () => Task<{ report: Report; showsElection: boolean }>,
 ): Task<Report> {
@@ -28,7 +28,7 @@ export function* afterElections<Report>(
   )
   for (let pauseMs = firstPauseMs; ; pauseMs *= 2) {
     const { report, showsElection } = yield* collect()
-    const mayEnd = showsElection && isMajorityUp(context, context.cluster.nodeIds())
+    const mayEnd = showsElection && mayHaveQuorum(context)
     if (!mayEnd || !(yield* deadline.backOff(pauseMs))) return report
   }
 }

@@ -121,11 +121,10 @@ const catchUpMs = 1000
 /**
  * Waits until this node has applied every committed change, so that a report shows a change that was made
  * through another node. Reports must also work during an outage, so the node uses its own copy of the metadata after
- * `catchUpMs`, or immediately if it cannot reach a majority of the nodes.
+ * `catchUpMs`, or immediately if it cannot reach a quorum.
  */
-export function* catchUp(context: Needs<'cluster' | 'host' | 'metadataLog'>): Task {
-  if (isMajorityUp(context, context.cluster.nodeIds()))
-    yield* trySynchronize(context, context.host.monotonicMs() + catchUpMs)
+export function* catchUp(context: Needs<'cluster' | 'host' | 'metadata' | 'metadataLog'>): Task {
+  if (mayHaveQuorum(context)) yield* trySynchronize(context, context.host.monotonicMs() + catchUpMs)
 }
 
 /** Returns true if the topic has been deleted, and false if it exists or this node has not heard of it yet. */
@@ -136,4 +135,18 @@ export function isDeleted(context: Needs<'metadata'>, topicId: number): boolean 
 /** Returns true if this node can reach more than half of the given nodes. */
 export function isMajorityUp({ cluster }: Needs<'cluster'>, nodes: readonly string[]): boolean {
   return 2 * nodes.filter((node) => cluster.isUp(node)).length > nodes.length
+}
+
+/** Returns true if this node can reach more than half of the metadata voters. */
+export function reachesMetadataQuorum(context: Needs<'cluster' | 'metadata'>): boolean {
+  const voters = context.metadata().state.metadataPlaces.voters.map(({ nodeId }) => nodeId)
+  return isMajorityUp(context, voters)
+}
+
+/**
+ * Returns true if this node can reach a majority of the nodes or of the metadata voters. Either is enough to serve
+ * clients: partitions work without the metadata log, and a cluster can survive the loss of a zone with most of its nodes.
+ */
+export function mayHaveQuorum(context: Needs<'cluster' | 'metadata'>): boolean {
+  return isMajorityUp(context, context.cluster.nodeIds()) || reachesMetadataQuorum(context)
 }

@@ -9,7 +9,7 @@ import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { unknownGroup } from '../common/group-lookup.ts'
-import { isMajorityUp, trySynchronize } from '../common/metadata.ts'
+import { reachesMetadataQuorum, trySynchronize } from '../common/metadata.ts'
 import { compareRanks, firstWithin, pageStart } from '../common/page.ts'
 import { callAll } from '../common/peer-calls.ts'
 import { seesAll, seesGroup, seesTopic, shownRefusal } from '../common/visibility.ts'
@@ -54,7 +54,7 @@ function roundOf(context: Context, unanswered: number): DiagnosisContext {
   const away = nodes.filter((node) => !context.cluster.isUp(node))
   const leader = context.cluster.metadataLeader().node
   const hasLeader = leader !== undefined && !away.includes(leader)
-  const hasQuorum = hasLeader || isMajorityUp(context, nodes)
+  const hasQuorum = hasLeader || reachesMetadataQuorum(context)
   return {
     nowMs: context.held.clusterTimeMs(),
     askedNode: context.cluster.self,

@@ -18,7 +18,12 @@ import { parseAddress } from '../../text/address.ts'
 import { mapInSteps } from '../../text/steps.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
-import { adminDeadline, isMajorityUp, trySynchronize } from '../common/metadata.ts'
+import {
+  adminDeadline,
+  isMajorityUp,
+  reachesMetadataQuorum,
+  trySynchronize,
+} from '../common/metadata.ts'
 import { createOnProduce, mayCreate } from '../common/topic-lookup.ts'
 import { awaitUsable } from '../topics/await-usable.ts'
 import { membersOf } from '../topics/describe.ts'
@@ -56,13 +61,13 @@ function* handleMetadata(context: Context, request: Request): ReplyTask<'kafka-m
   const brokersOf = (ids: readonly string[]): KafkaBroker[] =>
     ids.flatMap((node) => brokerOf(context, node) ?? []).sort((a, b) => a.brokerId - b.brokerId)
   const up = brokersOf(nodes.filter((node) => cluster.isUp(node)))
-  const isInMinority = !isMajorityUp(context, nodes)
+  const isInMinority = !reachesMetadataQuorum(context)
   const isListed = (node: string): boolean =>
     cluster.isUp(node) || cluster.wasLostWithin(node, failedBrokerListedMs)
   return {
     clusterId: context.metadata().clusterId,
     controllerId: up[0]?.brokerId ?? -1,
-    // A node that is cut off from the majority lists all brokers. Those that it cannot reach may be healthy, and
+    // A node that is cut off from the metadata quorum lists all brokers. Those that it cannot reach may be healthy, and
     // clients forget any broker that is not listed.
     brokers: brokersOf(isInMinority ? nodes : nodes.filter(isListed)),
     isInMinority,
@@ -172,7 +177,7 @@ function partitionRoute(
     cluster.leaders.get({ topicId, partition: places.partition }) ?? {}
   // Report no leader if this node is cut off. It does not hear of elections, so the leader that it knows
   // is probably stale.
-  const isCutOff = !isMajorityUp(context, members) && !isMajorityUp(context, cluster.nodeIds())
+  const isCutOff = !isMajorityUp(context, members) && !reachesMetadataQuorum(context)
   const [leaderId = -1] = leader !== undefined && isLive(leader) && !isCutOff ? idsOf([leader]) : []
   return {
     partitionIndex: places.partition,

@@ -4,6 +4,7 @@ import { needsAttention, nodeRows, statusLines } from '@quorate/cli/cluster/clus
 import { stopText } from '@quorate/cli/cluster/moves'
 import { zoneLines } from '@quorate/cli/common/zone-lines'
 import { afterEach, expect, test } from 'vitest'
+import { KafkaTestClient } from '../../kafka/support.ts'
 import { TestCluster } from '../../node/cluster.ts'
 
 let cluster: TestCluster
@@ -60,6 +61,29 @@ test('a running cluster adopts zones node by node, names what is at risk, and is
     expect.stringMatching(/^~ 3 shards .*: metadata \(zone b\), .*at least three zones$/),
   ])
   cluster.until('nothing needs attention', () => !needsAttention(client.call('status', undefined)))
+})
+
+test('only the two nodes that keep the quorum stay ready when a zone with three is cut off', () => {
+  cluster = new TestCluster('unequal', 5, { kafka: true })
+  const [large, small] = [cluster.names.slice(0, 3), cluster.names.slice(3)]
+  for (const name of cluster.names) cluster.start(name, { zone: large.includes(name) ? 'a' : name })
+  cluster.untilReady()
+  const client = cluster.client('n4')
+  client.create('orders', { partitions: 1, replicas: 3 })
+  cluster.until(
+    'zone a can be lost',
+    () => client.call('can-stop-zone', undefined, { zone: 'a' }).canStop,
+  )
+  for (const one of large) for (const other of small) cluster.network.cut(one, other)
+  cluster.pass(60_000)
+  expect(cluster.names.filter((name) => cluster.isReady(name))).toEqual(small)
+
+  // Kafka clients forget a broker that is not listed, so the side without a quorum must still list the other side.
+  const brokersAt = (name: string) => {
+    const kafka = new KafkaTestClient(cluster, name)
+    return kafka.wait(kafka.ask('Metadata', { topics: [] }, 4)).brokers.length
+  }
+  expect([brokersAt('n1'), brokersAt('n4')]).toEqual([5, 2])
 })
 
 test('below its feature level a zone is only shown, and it is recorded once the cluster has the level', () => {

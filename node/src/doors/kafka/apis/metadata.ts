@@ -18,9 +18,7 @@ export const metadata: KafkaAdapters['Metadata'] = function* (exchange, request)
   )
   // A node that is cut off disconnects the client, which would otherwise keep asking it instead of another broker.
   if (isInMinority && topics.length > 0 && !topics.some(hasLeader))
-    exchange.dismiss(
-      'this node cannot reach a majority of the nodes, and knows no leader of the requested topics',
-    )
+    exchange.dismiss('this node cannot reach a quorum, and knows no leader of the requested topics')
   return {
     ...cluster,
     brokers: brokers.map(({ brokerId, ...broker }) => ({ nodeId: brokerId, ...broker })),
