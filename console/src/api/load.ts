@@ -14,7 +14,7 @@ export interface Loaded<Value> {
 export interface LoadOptions {
   /** If true, the request follows a change of the cluster within a second, whatever it costs. */
   readonly showsElections?: boolean
-  /** If true, the pauses between the requests do not grow with their cost. */
+  /** If true, the view keeps its polling interval, however long a request keeps the node busy. */
   readonly ignoresCost?: boolean
 }
 

@@ -29,7 +29,7 @@ export function PlaygroundPage(): VNode {
     (signal) => fetchJson<PlaygroundState>('GET', 'api/playground', undefined, signal),
     500,
   )
-  // The reported cost includes the node's work for the demo load, which must not delay the display of a new leader.
+  // The demo load makes this request look expensive. Polling less often because of that would show a new leader late.
   const partitions = usePartitions(undefined, 1000, { ignoresCost: true })
   const [last, setLast] = useState<{ line?: string | undefined; error?: Error }>({})
   const send: Send = (method, path, body, line) => {
