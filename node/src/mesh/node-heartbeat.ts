@@ -3,7 +3,8 @@
 //
 //   node-heartbeat, node-heartbeat-reply
 //         = boot id uint32 | sequence uint64 | version uint64 | known boot id uint32 | known version uint64
-//           | backlog ms uint32 | flags uint8 (1 has claims) | { claim }*
+//           | backlog ms uint32 | flags uint8 (1 has an update) | [ update ]
+//   update = after uint64 | { claim }*
 //   claim = topic uint64 | partition uint32 | follower uint64 | term uint64 | boot id uint32
 import type { ReplicaId } from '@quorate/raft'
 import type { ShardId } from '../storage/log/log-entry.ts'
@@ -20,6 +21,13 @@ export interface LeaderClaim {
   readonly session: number
 }
 
+export interface ClaimsUpdate {
+  /** The version of the sender's list that the changes follow, or 0 if `claims` is the whole list. */
+  readonly after: number
+  /** The claims that are new or have changed. A claim with the term 0 has been removed. */
+  readonly claims: readonly LeaderClaim[]
+}
+
 export interface NodeHeartbeat {
   readonly type: 'node-heartbeat' | 'node-heartbeat-reply'
   /** The boot id of the sender's process. */
@@ -33,15 +41,16 @@ export interface NodeHeartbeat {
   readonly knownVersion: number
   /** How long messages have recently waited for the sender's actors. */
   readonly backlogMs: number
-  /** The sender's list. It is left out once the receiver has reported that it has this version. */
-  readonly claims: readonly LeaderClaim[] | undefined
+  /** Brings the receiver's copy of the list to `version`. It is left out once the receiver has reported to have that. */
+  readonly update: ClaimsUpdate | undefined
 }
 
 const fixedBytes = 37
+const updateBytes = 8
 const claimBytes = 32
 
-export function nodeHeartbeatBytes({ claims }: NodeHeartbeat): number {
-  return fixedBytes + claimBytes * (claims?.length ?? 0)
+export function nodeHeartbeatBytes({ update }: NodeHeartbeat): number {
+  return fixedBytes + (update === undefined ? 0 : updateBytes + claimBytes * update.claims.length)
 }
 
 export function writeNodeHeartbeat(writer: FrameWriter, message: NodeHeartbeat): void {
@@ -55,8 +64,10 @@ export function writeNodeHeartbeat(writer: FrameWriter, message: NodeHeartbeat):
   writer.view.setUint32(at + 20, message.knownBootId)
   writer.uint64(at + 24, message.knownVersion)
   writer.view.setUint32(at + 32, message.backlogMs)
-  writer.view.setUint8(at + 36, message.claims === undefined ? 0 : 1)
-  for (const { shard, follower, term, session } of message.claims ?? []) {
+  writer.view.setUint8(at + 36, message.update === undefined ? 0 : 1)
+  if (message.update === undefined) return
+  writer.uint64(writer.head(updateBytes), message.update.after)
+  for (const { shard, follower, term, session } of message.update.claims) {
     const claimAt = writer.head(claimBytes)
     writer.uint64(claimAt, shard.topicId)
     writer.view.setUint32(claimAt + 8, shard.partition)
@@ -80,11 +91,12 @@ export function readNodeHeartbeat(reader: FrameReader, kind: number): NodeHeartb
     knownBootId: reader.view.getUint32(at + 20),
     knownVersion: reader.uint64(at + 24),
     backlogMs: reader.view.getUint32(at + 32),
-    claims: flags === 1 ? readClaims(reader) : undefined,
+    update: flags === 1 ? readUpdate(reader) : undefined,
   }
 }
 
-function readClaims(reader: FrameReader): LeaderClaim[] {
+function readUpdate(reader: FrameReader): ClaimsUpdate {
+  const after = reader.uint64(reader.head(updateBytes))
   const claims: LeaderClaim[] = []
   while (reader.itemRemaining > 0) {
     const at = reader.head(claimBytes)
@@ -95,5 +107,5 @@ function readClaims(reader: FrameReader): LeaderClaim[] {
       session: reader.view.getUint32(at + 28),
     })
   }
-  return claims
+  return { after, claims }
 }

@@ -5,6 +5,7 @@ import type { Host } from '@quorate/actors'
 import type { LeaderClaim, NodeHeartbeat } from '../mesh/node-heartbeat.ts'
 import { RecentDelay } from '../mesh/recent-delay.ts'
 import type { NodeProbe } from '../observe/probes.ts'
+import { claimKey, OwnClaimList, PeerClaimList } from './claim-list.ts'
 import type { RaftTiming } from './raft-owner.ts'
 
 export type WatchSide = 'leading' | 'following'
@@ -48,24 +49,21 @@ interface Tracked {
  * start about as fast as they can finish, and a peer that was only busy keeps most of its leaderships.
  */
 export const idleShardsPerWave = 128
-/** The most claims in one message, so that it fits into a frame. Further shards keep their own heartbeats. */
-const claimsMax = 16_384
 /** A message may be late by the longest recent delay multiplied by this factor. */
 export const delayFactor = 3
 
 export class PeerWatch {
   readonly #side: WatchSide
   readonly #context: WatchContext
-  readonly #own = new Map<OwnClaim, Tracked>()
-  /** Invariant: it changes whenever the result of `#listed` does. */
-  #version: number
-  /** The version of the own list that the peer last reported to have. */
-  #acknowledged = 0
-  /** The peer's latest message, and its list by `keyOf`. The version is 0 while that list is unknown. */
-  #peer = { bootId: 0, sequence: 0, version: 0 }
-  #peerClaims: ReadonlyMap<string, LeaderClaim> = new Map()
-  /** True if the status of some claim may be out of date. */
-  #isStale = false
+  /** The claims of the local replicas, by `claimKey`. */
+  readonly #own = new Map<string, Tracked>()
+  /** A follower lists only the claims that a heartbeat has renewed, because the leader counts them as replies. */
+  readonly #listed: OwnClaimList
+  readonly #peerClaims = new PeerClaimList()
+  /** The sequence number of the peer's latest message. */
+  #sequence = 0
+  /** The keys of the claims that were added since the claims were last matched. */
+  readonly #added = new Set<string>()
   #heardMs = Number.NEGATIVE_INFINITY
   readonly #delay: RecentDelay
   /** The peer is `watched` while its next message is awaited, and `silent` once that wait has ended in vain. */
@@ -80,7 +78,7 @@ export class PeerWatch {
   constructor(side: WatchSide, context: WatchContext) {
     this.#side = side
     this.#context = context
-    this.#version = context.nextNumber()
+    this.#listed = new OwnClaimList(context.nextNumber)
     this.#delay = new RecentDelay(context.timing.electionTimeoutMinMs)
   }
 
@@ -93,74 +91,64 @@ export class PeerWatch {
     return this.#own.size === 0 && this.#state !== 'watched'
   }
 
-  /** Adds a claim with the status `withdrawn`. */
+  /** Adds a claim with the status `withdrawn`. It replaces any earlier claim about the same replica. */
   add(claim: OwnClaim): void {
-    this.#own.set(claim, { claim, key: keyOf(claim), status: 'withdrawn', session: 0 })
-    this.#isStale = true
-    if (this.#side === 'leading') this.#version = this.#context.nextNumber()
+    const key = claimKey(claim)
+    const earlier = this.#own.get(key)
+    if (earlier !== undefined) this.remove(earlier.claim)
+    this.#own.set(key, { claim, key, status: 'withdrawn', session: 0 })
+    this.#added.add(key)
+    if (this.#side === 'leading') this.#listed.set(key, claim)
   }
 
   /** Removes a claim. If the peer was vouched for, the claim is told a last time that it no longer is. */
   remove(claim: OwnClaim): void {
-    const tracked = this.#own.get(claim)
-    if (tracked === undefined) return
+    const tracked = this.#own.get(claimKey(claim))
+    if (tracked?.claim !== claim) return
     this.#set(tracked, 'withdrawn', 0)
-    this.#own.delete(claim)
-    if (this.#side === 'leading') this.#version = this.#context.nextNumber()
+    this.#own.delete(tracked.key)
+    this.#added.delete(tracked.key)
+    this.#listed.delete(tracked.key)
   }
 
   /** Called on the leading side before each heartbeat. */
   expectReply(): void {
     if (this.#state === 'new') this.#watch()
-    if (this.#state !== 'silent' || !this.#isStale) return
-    for (const tracked of this.#own.values()) {
-      if (tracked.status === 'withdrawn') this.#set(tracked, 'unreachable', 0)
-    }
-    this.#isStale = false
+    if (this.#state !== 'silent') return
+    for (const key of this.#added) this.#set(this.#own.get(key)!, 'unreachable', 0)
+    this.#added.clear()
   }
 
   /** Returns the next heartbeat, or on the following side the reply to the one that was just received. */
   nextMessage(): NodeHeartbeat {
-    // A silent peer gets the list only after it has answered, so that a dead node costs no work for each shard.
-    const needsList = this.#acknowledged !== this.#version && this.#state !== 'silent'
     return {
       type: this.#side === 'leading' ? 'node-heartbeat' : 'node-heartbeat-reply',
       bootId: this.#context.bootId,
       sequence: this.#context.nextNumber(),
-      version: this.#version,
-      knownBootId: this.#peer.bootId,
-      knownVersion: this.#peer.version,
+      version: this.#listed.version,
+      knownBootId: this.#peerClaims.bootId,
+      knownVersion: this.#peerClaims.version,
       backlogMs: Math.round(this.#context.backlogMs()),
-      claims: needsList ? this.#listed() : undefined,
+      // A silent peer gets the list only after it has answered, so that a dead node costs no work for each shard.
+      update: this.#state === 'silent' ? undefined : this.#listed.update(),
     }
-  }
-
-  /** A follower lists only the claims that the heartbeat has renewed, because the leader counts them as replies. */
-  #listed(): LeaderClaim[] {
-    const listed: LeaderClaim[] = []
-    for (const { claim, status } of this.#own.values()) {
-      if (listed.length === claimsMax) break
-      if (this.#side === 'leading' || status === 'vouched') listed.push(claim)
-    }
-    return listed
   }
 
   /** Handles a message from the peer. Returns false if it was ignored, because a later one has arrived already. */
   receive(message: NodeHeartbeat): boolean {
-    const { host, intervalMs } = this.#context
-    const { bootId, sequence, claims } = message
-    const isSameProcess = bootId === this.#peer.bootId
-    if (isSameProcess && sequence <= this.#peer.sequence) return false
-    let { version } = message
-    if (!isSameProcess || version !== this.#peer.version) {
-      // Without the list of this version, any claim may have been withdrawn.
-      if (claims === undefined) version = 0
-      this.#peerClaims = new Map(claims?.map((claim) => [keyOf(claim), claim]))
-      this.#isStale = true
-    }
-    this.#peer = { bootId, sequence, version }
-    this.#acknowledged = message.knownBootId === this.#context.bootId ? message.knownVersion : 0
-    if (this.#isStale || this.#state === 'silent') this.#match()
+    const { host, intervalMs, bootId } = this.#context
+    const isSameProcess = message.bootId === this.#peerClaims.bootId
+    if (isSameProcess && message.sequence <= this.#sequence) return false
+    this.#sequence = message.sequence
+    this.#listed.acknowledged(message.knownBootId === bootId ? message.knownVersion : 0)
+    const changed = this.#peerClaims.follow(message)
+    const keys =
+      changed === 'all' || this.#state === 'silent'
+        ? this.#own.keys()
+        : [...this.#added, ...changed]
+    this.#added.clear()
+    this.#waves = []
+    for (const key of keys) this.#match(key)
     const nowMs = host.monotonicMs()
     if (isSameProcess) this.#delay.add(nowMs - this.#heardMs - intervalMs, nowMs)
     this.#heardMs = nowMs
@@ -168,18 +156,16 @@ export class PeerWatch {
     return true
   }
 
-  #match(): void {
-    this.#isStale = false
-    this.#waves = []
-    for (const tracked of this.#own.values()) {
-      const counterpart = this.#peerClaims.get(tracked.key)
-      if (counterpart?.term === tracked.claim.term) {
-        this.#set(tracked, 'vouched', counterpart.session)
-        continue
-      }
-      if (tracked.status === 'vouched') this.#context.probe.reached('liveness.claim-withdrawn')
-      this.#set(tracked, 'withdrawn', 0)
+  #match(key: string): void {
+    const tracked = this.#own.get(key)
+    if (tracked === undefined) return
+    const counterpart = this.#peerClaims.get(key)
+    if (counterpart?.term === tracked.claim.term) {
+      this.#set(tracked, 'vouched', counterpart.session)
+      return
     }
+    if (tracked.status === 'vouched') this.#context.probe.reached('liveness.claim-withdrawn')
+    this.#set(tracked, 'withdrawn', 0)
   }
 
   #set(tracked: Tracked, status: ClaimStatus, session: number): void {
@@ -188,7 +174,8 @@ export class PeerWatch {
     tracked.session = session
     let heardMs = this.#heardMs
     if (this.#side === 'following') {
-      this.#version = this.#context.nextNumber()
+      if (status === 'vouched') this.#listed.set(tracked.key, tracked.claim)
+      else this.#listed.delete(tracked.key)
       // After a longer wait, all election timeouts would have passed, and both followers would campaign at once.
       const { host, timing } = this.#context
       heardMs = Math.max(heardMs, host.monotonicMs() - timing.electionTimeoutMinMs)
@@ -240,12 +227,8 @@ export class PeerWatch {
     const { host, timing, probe } = this.#context
     const size = probe.provoke('liveness.wave-small') ? 1 : idleShardsPerWave
     for (const tracked of waves.splice(-size)) {
-      if (this.#own.has(tracked.claim)) this.#set(tracked, 'unreachable', 0)
+      if (this.#own.get(tracked.key) === tracked) this.#set(tracked, 'unreachable', 0)
     }
     if (waves.length > 0) host.setTimer(() => this.#giveUpWave(waves), timing.heartbeatMs)
   }
-}
-
-function keyOf({ shard, follower }: LeaderClaim): string {
-  return `${shard.topicId}-${shard.partition}-${follower}`
 }

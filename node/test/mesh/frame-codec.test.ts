@@ -280,6 +280,7 @@ test('a node heartbeat comes back as it was, with or without its claims', () => 
   const claim = { shard, follower: 2 ** 41, term: 9, session: 0xffff_fffe }
   // A thousand claims do not fit into one of the writer's buffers.
   for (const claims of [undefined, [], Array.from({ length: 1000 }, () => claim)]) {
+    const update = claims && { after: claims.length, claims }
     for (const type of ['node-heartbeat', 'node-heartbeat-reply'] as const) {
       const numbers = {
         bootId: 7,
@@ -290,9 +291,9 @@ test('a node heartbeat comes back as it was, with or without its claims', () => 
         knownVersion: 3,
       }
       const writer = new FrameWriter()
-      writeNodeHeartbeat(writer, { type, ...numbers, claims })
+      writeNodeHeartbeat(writer, { type, ...numbers, update })
       const frame = cutAt(writer.finish(), [9, 30, 50, 16_400])
-      expect(decodeFrame(frame)).toEqual([{ type, ...numbers, claims }])
+      expect(decodeFrame(frame)).toEqual([{ type, ...numbers, update }])
     }
   }
 })
