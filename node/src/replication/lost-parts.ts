@@ -58,17 +58,21 @@ export class LostParts {
   /** Enables repairs once the replica is running. They cover damage that is found at startup or at any later time. */
   begin(host: RaftHost): void {
     this.#host = host
-    this.#entries = this.#repairDriver(host)
-    const missing = () => {
-      const lost = host.log.holes().find(({ where }) => where === 'checkpoint')
-      return lost && { fromIndex: lost.firstIndex, lastIndex: lost.lastIndex }
-    }
-    this.#state = this.#stateFetch(missing, () => host.holesChanged())
     this.tick()
   }
 
   /** Checks for new damage and starts repairing it. */
   tick(): void {
+    const host = this.#host
+    // Few replicas are ever damaged, so the others do not spend memory on the means of repair.
+    if (host !== undefined && this.#entries === undefined && host.log.holes().length > 0) {
+      const missing = () => {
+        const lost = host.log.holes().find(({ where }) => where === 'checkpoint')
+        return lost && { fromIndex: lost.firstIndex, lastIndex: lost.lastIndex }
+      }
+      this.#entries = this.#repairDriver(host)
+      this.#state = this.#stateFetch(missing, () => host.holesChanged())
+    }
     this.#entries?.tick()
     this.#state?.tick()
   }

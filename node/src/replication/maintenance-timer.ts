@@ -50,12 +50,9 @@ export class MaintenanceTimer implements IdleReplica {
   }
 
   #idlePeriodMs(): number {
-    let forMs = 0
-    for (const periodMs of idlePeriodsMs) {
-      if (this.#options.hasWorkWithin(periodMs)) break
-      forMs = periodMs
-    }
-    return forMs
+    const isFree = (periodMs: number): boolean => !this.#options.hasWorkWithin(periodMs)
+    // Most replicas have work either at once or not for days, so the shortest period is tried first, and then the longest.
+    return isFree(idlePeriodsMs[0]!) ? (idlePeriodsMs.findLast(isFree) ?? 0) : 0
   }
 
   /** Records that something has happened to the replica. */

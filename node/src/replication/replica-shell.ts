@@ -176,8 +176,11 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
 
   #lostParts(recovered: RecoveredShard): LostParts {
     const { self, incarnation } = this.#context
+    const { nodes, storage, rpc } = this.#options
     return new LostParts({
-      ...this.#options,
+      nodes,
+      storage,
+      rpc,
       key: this.#key,
       recovered,
       stateSink: () => this.#builder.sink('checkpoint'),

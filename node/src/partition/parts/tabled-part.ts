@@ -35,10 +35,23 @@ type SectionRow = readonly [table: number, row?: Pick<Row<unknown, unknown>, 'ke
  */
 export const sweptRowsMax = 2048
 
+/** A node has thousands of tables of each format, so they share one function. */
+const rowSizers = new WeakMap<object, (value: unknown) => number>()
+
+/** Returns a function that gives the size of a row in a checkpoint, including the number of its table. */
+function rowSizerOf(format: RowFormat<unknown, unknown>): (value: unknown) => number {
+  let sizer = rowSizers.get(format)
+  if (sizer === undefined) {
+    sizer = (value) => 1 + format.bytesOf(value)
+    rowSizers.set(format, sizer)
+  }
+  return sizer
+}
+
 export abstract class TabledPart<Counter extends string = never> implements Part<void> {
   protected readonly counters: Record<Counter | 'jumpsMs', number>
   readonly #below: TabledPart<Counter> | undefined
-  readonly #tables: OwnTable[] = []
+  #tables: readonly OwnTable[] = []
 
   /** If `below` is given, this part is a copy-on-write overlay of it. */
   constructor(counters: Record<Counter, 0>, below: TabledPart<Counter> | undefined) {
@@ -56,11 +69,12 @@ export abstract class TabledPart<Counter extends string = never> implements Part
   /** Declares a table. Checkpoints number the tables in call order, so never reorder the calls. */
   protected table<Key, Value>(format: RowFormat<Key, Value>): Rows<Key, Value> {
     const below = this.#below && this.#below.#tables[this.#tables.length]!.table
-    const bytesOf = (value: unknown): number => 1 + format.bytesOf(value as Value)
+    const bytesOf = rowSizerOf(format)
     const table: OwnTable['table'] =
       below ?? (format.packing ? new PackedTable(format.packing, bytesOf) : new Table(bytesOf))
     const rows = below === undefined ? table : new TableLayer(table)
-    this.#tables.push({ format, table, rows })
+    // `push` would reserve room for 16 more tables, in each of a node's many parts.
+    this.#tables = this.#tables.concat({ format, table, rows })
     return rows as Rows<Key, Value>
   }
 

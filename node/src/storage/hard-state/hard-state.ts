@@ -247,10 +247,13 @@ export class HardStateActor implements Actor<HardStateMessage> {
   }
 
   #addCapacity(pairs: number): void {
-    const slots = new Uint8Array((this.#capacity + pairs) * pairBytes)
-    slots.set(this.#slots.subarray(0, this.#capacity * pairBytes))
-    this.#slots = slots
+    const usedBytes = this.#capacity * pairBytes
     this.#capacity += pairs
+    if (this.#capacity * pairBytes <= this.#slots.byteLength) return
+    // The copy grows faster than the files, so that adding many replicas does not copy it again and again.
+    const slots = new Uint8Array(2 * this.#capacity * pairBytes)
+    slots.set(this.#slots.subarray(0, usedBytes))
+    this.#slots = slots
   }
 
   #fail(error: DiskError): void {
