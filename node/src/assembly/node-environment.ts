@@ -40,7 +40,7 @@ export interface NodeEnvironment {
   hashPassword?(password: string, salt: string, done: (salted: Uint8Array) => void): void
   /** Decompresses large batches without blocking. Without it, the node decodes every batch at once. */
   readonly inflater?: Inflater
-  /** Called repeatedly while the node starts many replicas, whose code is not worth optimizing. */
+  /** Called repeatedly while the node starts or elects many replicas, whose code is not worth optimizing fully. */
   postponeOptimization?(): void
   readonly log: EventLog
   /** The log for audit events, which are written at every log level but `silent`. The default is `log`. */

@@ -8,6 +8,7 @@ import type { PeerMethod, Peers } from '../api/peers.ts'
 import type { MeshEvents, PeerRequest } from '../mesh/events.ts'
 import { Mesh } from '../mesh/mesh.ts'
 import { keepVoteRequest } from '../partition/partition-directory.ts'
+import { campaignsMax } from '../replication/election-queue.ts'
 import { idleShardsPerWave } from '../replication/peer-watch.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
 import { type LogEntry, metadataShard, type ShardId, shardKey } from '../storage/log/log-entry.ts'
@@ -138,11 +139,13 @@ function meshEvents(parts: MeshParts & Receivers, rpc: ServingPeers): MeshEvents
     metadata().reply(message)
     // A silent node may only be busy, so few of its idle partitions hold early elections. The others wait for a timeout.
     let idleLeft = isSilent ? idleShardsPerWave / 2 : Number.POSITIVE_INFINITY
-    for (const { host, ref } of directory.all()) {
+    const affected = [...directory.all()].filter(({ host }) => {
       // A replica that knows no leader may have the first message of this one in its mailbox.
-      if (host?.leaderNode === undefined) ref?.reply(message)
-      else if (host.leaderNode === node && (host.isActive || idleLeft-- > 0)) ref?.reply(message)
-    }
+      if (host?.leaderNode === undefined) return true
+      return host.leaderNode === node && (host.isActive || idleLeft-- > 0)
+    })
+    if (affected.length > campaignsMax) parts.environment.postponeOptimization?.()
+    for (const { ref } of affected) ref?.reply(message)
   }
   return {
     raft: (shard, from, toReplica, message, node) => {

@@ -175,7 +175,8 @@ export function spawnSupervisor(
     () => parts.open.mesh().flushSigns(),
     () => parts.liveness.heartbeatSlackMs(),
   )
-  const elections = new ElectionQueue(parts.environment.host, parts.options.timing, parts.probe)
+  const { host, postponeOptimization } = parts.environment
+  const elections = new ElectionQueue(host, parts.options.timing, parts.probe, postponeOptimization)
   const idle = new IdleReplicas({
     host: parts.environment.host,
     clusterClock: leadership.clocks,

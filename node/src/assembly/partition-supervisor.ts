@@ -74,7 +74,7 @@ export interface SupervisorOptions extends PartitionDependencies {
   removed(topicId: number, replicaId?: number): void
   /** Asks the metadata log to replace a replica that should exist but does not. Called once per lost replica. */
   lost(shard: ShardId, replicaId: number): void
-  /** Called before each wave of replicas is started, unless it is the last one. */
+  /** Called repeatedly while many replicas are being started. */
   startingMany?(): void
 }
 
@@ -111,10 +111,8 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   #lookAsked = false
   readonly #start = new PacedStart({
     begin: (replica, assignment) => this.#begin(replica, assignment),
-    waitMore: (delayMs) => {
-      this.#options.startingMany?.()
-      this.#context.setTimer('more', delayMs, { type: 'begin-more' })
-    },
+    waitMore: (delayMs) => this.#context.setTimer('more', delayMs, { type: 'begin-more' }),
+    startingMany: () => this.#options.startingMany?.(),
   })
   #failed: (() => void)[] = []
 
@@ -541,6 +539,8 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
 
 /** The maximum number of replicas that have started and still wait for a leader. */
 const openMax = 128
+/** The same limit for the replicas of new partitions. They have no data to load, and larger waves share more writes. */
+const newOpenMax = 512
 /** How long to wait for the started replicas to find their leaders. After that, the next ones start anyway. */
 const leaderWaitMs = 500
 
@@ -548,11 +548,12 @@ interface PacedStartOwner {
   begin(replica: HostedReplica, assignment: Assignment): void
   /** Schedules a call to `PacedStart.more`, which starts the next wave of replicas, after `delayMs`. */
   waitMore(delayMs: number): void
+  startingMany(): void
 }
 
 /**
  * Starts replicas in waves. If a thousand shards started at once, their elections would time out again and again before
- * the first votes were counted. More replicas start when at most half of `openMax` still lack a leader, or after
+ * the first votes were counted. More replicas start when at most half of a wave still lack a leader, or after
  * `leaderWaitMs`, because the other nodes may be down. All nodes start their replicas in the same order.
  */
 class PacedStart {
@@ -581,7 +582,9 @@ class PacedStart {
 
   /** Called when a replica needs no election of its own any more, or will not run at all. */
   ended(replica: HostedReplica): void {
-    if (this.#open.delete(replica) && this.#open.size <= openMax / 2) this.#next()
+    if (!this.#open.delete(replica)) return
+    if (this.#open.size > openMax) this.#owner.startingMany()
+    if (this.#open.size <= waveSizeOf(this.#waiting[0]) / 2) this.#next()
   }
 
   more(): void {
@@ -591,13 +594,17 @@ class PacedStart {
 
   #next(): void {
     if (this.#waiting.length === 0) return
-    const room = Math.max(0, openMax - this.#open.size)
-    const next = this.#waiting.slice(0, room)
-    this.#waiting = this.#waiting.slice(room)
+    const end = this.#waiting.findIndex((each, at) => this.#open.size + at >= waveSizeOf(each))
+    const next = this.#waiting.splice(0, end === -1 ? this.#waiting.length : end)
+    if (this.#waiting.length > 0 || next.length > openMax) this.#owner.startingMany()
     for (const [replica] of next) this.#open.add(replica)
     if (this.#waiting.length > 0) this.#owner.waitMore(leaderWaitMs)
     for (const [replica, assignment] of next) this.#owner.begin(replica, assignment)
   }
+}
+
+function waveSizeOf(next: NewReplica | undefined): number {
+  return next?.[0].state === 'creating' && next[1].initial ? newOpenMax : openMax
 }
 
 interface DropsOwner {

@@ -9,6 +9,10 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { nativeBytes } from '../observe/memory-meter.io.ts'
 import type { MemoryMeter } from '../observe/memory-meter.ts'
 
+const usualTiers = '--no-maglev --invocation-count-for-turbofan=400'
+/** The top tier must stay enabled, because mid-tier code that is compiled without it would never be replaced. */
+const postponedTiers = '--maglev --invocation-count-for-turbofan=30000'
+
 const flags = [
   // By default, V8 starts a full collection for every 64 MiB of new buffers, however large the heap is. This flag counts
   // the buffers together with the heap.
@@ -17,8 +21,7 @@ const flags = [
   '--scavenger-max-new-space-capacity-mb=16',
   // A write passes once through several hundred short functions, which by default stay in the mid-tier compiler for more
   // than 10,000 writes. That compiler does not inline stores to private fields, so the top tier takes its place.
-  '--no-maglev',
-  '--invocation-count-for-turbofan=400',
+  usualTiers,
   // Optimized code is discarded when the last object of a shape that it uses is gone, for example between two groups.
   '--retain-maps-for-n-gc=100',
 ] as const
@@ -49,14 +52,15 @@ export function setV8Flags(meter: MemoryMeter, processBytes: number): void {
   updateAfterCollections('--semi-space-growth-factor', semiSpaceGrowthFactor)
 }
 
-const postponementMs = 1000
+const postponementMs = 2500
 let postponement: NodeJS.Timeout | undefined
 
 /**
- * Keeps V8 from optimizing further functions until a second after the last call. Code that is already optimized stays so.
+ * Makes V8 use its mid-tier compiler instead of the top tier, until `postponementMs` after the last call. Code that is
+ * already optimized stays so, and a function that is called 30,000 more times still reaches the top tier.
  *
- * Starting a thousand replicas makes hundreds of functions look hot that are then rarely called again. Compiling them
- * would take twice as much CPU time as starting the replicas.
+ * Starting or electing a thousand replicas makes hundreds of functions look hot that are then rarely called again. The
+ * top tier would take twice as much CPU time as the work itself.
  */
 export function postponeOptimization(): void {
   if (!measuredVersion.test(process.versions.node)) return
@@ -64,10 +68,10 @@ export function postponeOptimization(): void {
     postponement.refresh()
     return
   }
-  setFlagsFromString('--no-turbofan')
+  setFlagsFromString(postponedTiers)
   postponement = setTimeout(() => {
     postponement = undefined
-    setFlagsFromString('--turbofan')
+    setFlagsFromString(usualTiers)
   }, postponementMs).unref()
 }
 

@@ -14,7 +14,7 @@ export interface Campaigner {
   invite(): void
 }
 
-export const campaignsMax = 128
+export const campaignsMax = 384
 
 export class ElectionQueue {
   readonly #host: Pick<Host, 'monotonicMs' | 'setTimer'>
@@ -28,9 +28,17 @@ export class ElectionQueue {
   /** The waiting replicas, oldest first. */
   readonly #active = new Set<Campaigner>()
   readonly #idle = new Set<Campaigner>()
+  readonly #electingMany: (() => void) | undefined
   #hasTimer = false
 
-  constructor(host: Pick<Host, 'monotonicMs' | 'setTimer'>, timing: RaftTiming, probe: NodeProbe) {
+  /** `electingMany` is called whenever an election ends while others wait. */
+  constructor(
+    host: Pick<Host, 'monotonicMs' | 'setTimer'>,
+    timing: RaftTiming,
+    probe: NodeProbe,
+    electingMany?: () => void,
+  ) {
+    this.#electingMany = electingMany
     this.#host = host
     this.#timing = timing
     this.#probe = probe
@@ -56,7 +64,9 @@ export class ElectionQueue {
   leave(replica: Campaigner): void {
     this.#active.delete(replica)
     this.#idle.delete(replica)
-    if (this.#running.delete(replica)) this.#inviteNext()
+    if (!this.#running.delete(replica)) return
+    if (this.#active.size + this.#idle.size > 0) this.#electingMany?.()
+    this.#inviteNext()
   }
 
   #inviteNext(): void {

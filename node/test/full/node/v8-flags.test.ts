@@ -8,8 +8,8 @@ const script = `
   import { postponeOptimization, setV8Flags } from '${source}'
   import { ProcessMemoryMeter } from '${meter}'
   const [early, late] = [(number) => 2 * number, (number) => 3 * number]
-  const isOptimized = (hot) => {
-    for (let call = 0; call < 100_000; call += 1) hot(call)
+  const isOptimized = (hot, calls = 10_000) => {
+    for (let call = 0; call < calls; call += 1) hot(call)
     return %ActiveTierIsTurbofan(hot)
   }
   void %NeverOptimizeFunction(isOptimized)
@@ -18,12 +18,13 @@ const script = `
   const before = isOptimized(early)
   postponeOptimization()
   const during = [isOptimized(early), isOptimized(late)]
-  mock.timers.tick(1000)
-  console.log(JSON.stringify([before, during, isOptimized(late)]))
+  const isMidTier = %ActiveTierIsMaglev(late)
+  mock.timers.tick(2500)
+  console.log(JSON.stringify([before, during, isMidTier, isOptimized(late, 100_000)]))
 `
 
-test('a postponement keeps optimized code, optimizes nothing new, and ends by itself', () => {
+test('a postponement keeps optimized code, uses the mid-tier compiler for the rest, and ends by itself', () => {
   const flags = ['--allow-natives-syntax', '--no-concurrent-recompilation', '--no-warnings']
   const output = execFileSync(process.execPath, [...flags, '--input-type=module', '-e', script])
-  expect(JSON.parse(output.toString())).toEqual([true, [true, false], true])
+  expect(JSON.parse(output.toString())).toEqual([true, [true, false], true, true])
 })
