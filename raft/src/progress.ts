@@ -12,6 +12,9 @@ import type { LogPoint, RaftOptions, ReplicaId } from './types.ts'
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
+/** The window for entries from disk grows by this fraction of the acknowledged bytes, so it doubles in 11 round trips. */
+const windowGrowth = 1 / 16
+
 export class Progress {
   readonly id: ReplicaId
   state: ProgressState = 'probe'
@@ -71,6 +74,11 @@ export class Progress {
   readAgainMs = 0
   /** The total size of the entries in flight to the peer. Invariant: it is the sum of `sizes`. */
   inflightBytes = 0
+  /**
+   * No further entries are read from disk while this many bytes are in flight. A node that catches up on many shards
+   * drops the appends that it has no memory for, so each loss halves this window, as in TCP.
+   */
+  readBackWindowBytes = Infinity
   /** The last index of each append in flight, oldest first. `sizes` has the size of each in bytes. */
   private readonly lastIndexes: number[] = []
   private readonly sizes: number[] = []
@@ -146,7 +154,9 @@ export class Progress {
     this.next = Math.max(this.next, this.reached + 1)
     while (this.sizes.length > 0 && (this.lastIndexes[0] as number) <= this.reached) {
       this.lastIndexes.shift()
-      this.inflightBytes -= this.sizes.shift() as number
+      const sizeBytes = this.sizes.shift() as number
+      this.inflightBytes -= sizeBytes
+      this.readBackWindowBytes += windowGrowth * sizeBytes
     }
     return advanced
   }
@@ -164,6 +174,7 @@ export class Progress {
 
   /** Returns to sending one append at a time, and forgets the appends in flight. */
   probeFrom(next: number): void {
+    if (this.inflightBytes > 0) this.readBackWindowBytes = this.inflightBytes / 2
     this.state = 'probe'
     this.next = Math.max(next, this.reached + 1)
     this.paused = false

@@ -74,6 +74,8 @@ function sendAppend<Entry extends RaftEntry>(
  */
 function readEntries<Entry extends RaftEntry>(raft: Raft<Entry>, progress: Progress): void {
   if (raft.nowMs < progress.readAgainMs) return
+  if (progress.inflightBytes >= Math.max(progress.readBackWindowBytes, raft.options.appendBytesMax))
+    return
   raft.probe.reached('raft.entries-read-back')
   progress.readingFrom = progress.next
   progress.readAgainMs = raft.nowMs + raft.options.electionTimeoutMaxMs

@@ -243,6 +243,32 @@ describe('entries that have left memory', () => {
     expect(only(refused, 'read-entries')).toMatchObject([{ fromIndex: 2 }])
   })
 
+  test('are sent in half the window after a loss, which grows again with the acknowledgements', () => {
+    const terms = Array.from({ length: 200 }, () => 1)
+    const entries = makeLog(terms).map((entry) => ({ ...entry, sizeBytes: 10 }))
+    const raft = { appendBytesMax: 10, inflightBytesMax: 80 }
+    const solo = new Solo({ log: terms, base: 200, commit: 200, raft })
+    solo.becomeLeader()
+    /** Answers every read with one entry, and returns the number of appends that are then in flight. */
+    const fill = (): number => {
+      while (progress(solo, 2).readingFrom > 0) {
+        const at = progress(solo, 2).readingFrom
+        const previous = entries[at - 2]!
+        solo.input({ type: 'entries-read', to: 2, previous, entries: [entries[at - 1]!] })
+      }
+      return progress(solo, 2).inflightMessages
+    }
+    solo.ack(2, 1)
+    expect(fill()).toBe(8)
+    solo.receive(2, appendRefusal(2, 3, { index: 1, term: 1 }))
+    fill()
+    const windows = Array.from({ length: 12 }, () => {
+      solo.ack(2, Math.max(2, progress(solo, 2).next - 1))
+      return fill()
+    })
+    expect([windows[0], windows.at(-1)]).toEqual([4, 8])
+  })
+
   test('are dropped when the peer does not need them any more', () => {
     const solo = leaderWithShortMemory()
     solo.receive(2, appendRefusal(2, 4, { index: 1, term: 1 }))
