@@ -65,7 +65,8 @@ async function untilLed(
   return lastMs - sinceMs
 }
 
-async function createLarge(cluster: PlannedCluster, client: Client, name: string): Promise<void> {
+/** Creates a topic of 1,000 partitions, and returns the time until all of them are led. */
+async function createLarge(cluster: PlannedCluster, client: Client, name: string): Promise<number> {
   const known = new Set(electionsSince(cluster, 0).map(({ shard }) => shard))
   const sinceMs = Date.now()
   await client.admin.createTopic(name, { partitions: largeTopicPartitions })
@@ -76,7 +77,7 @@ async function createLarge(cluster: PlannedCluster, client: Client, name: string
     (shard) => !known.has(shard),
   )
   report(`the 1,000 partitions of ${name} were led after ${tookMs} ms`)
-  expect.soft(tookMs, `the time to create ${name}`).toBeLessThanOrEqual(2000)
+  return tookMs
 }
 
 async function createSmall(client: Client): Promise<void> {
@@ -225,11 +226,14 @@ test('5,000 partitions rest, bear backups and inspection, and fail over quickly'
 }, async () => {
   const cluster = await startLimitedCluster({ kafka: true })
   const client = await cluster.connect()
+  // These two times are only reported. The first includes the compiling of the nodes' code.
   await createLarge(cluster, client, 'large-1')
   await createLarge(cluster, client, 'large-2')
   await createSmall(client)
   await untilLed(cluster, 0, 1 + 2 * largeTopicPartitions + smallTopics, () => true)
-  await createLarge(cluster, client, 'large-3')
+  await untilQuiet(cluster)
+  const createdMs = await createLarge(cluster, client, 'large-3')
+  expect.soft(createdMs, 'the time to create the last 1,000 partitions').toBeLessThanOrEqual(2000)
   await untilQuiet(cluster)
   await measureIdle(cluster)
 
