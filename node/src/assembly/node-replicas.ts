@@ -180,7 +180,7 @@ export function spawnSupervisor(
   const idle = new IdleReplicas({
     host: parts.environment.host,
     clusterClock: leadership.clocks,
-    metadataIndex: () => parts.machine.applied.index,
+    metadataIndex: () => parts.machine.settingsIndex,
   })
   const create = () =>
     new PartitionSupervisor(

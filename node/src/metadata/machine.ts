@@ -11,7 +11,7 @@ import { LogProgress, type RollPoint, type SegmentRule } from '../replication/lo
 import { decodeLogStart, type LogStart } from '../replication/log-start.ts'
 import type { DesiredConfiguration, ReplicaPlace } from '../replication/places.ts'
 import { EntryType, type LogEntry, metadataShard, type ShardId } from '../storage/log/log-entry.ts'
-import { decodeCommand } from './commands.ts'
+import { type MetadataCommand, decodeCommand } from './commands.ts'
 import { execute } from './execute.ts'
 import type { MetadataChange } from './execution.ts'
 import type { GroupRecord } from './group-record.ts'
@@ -58,14 +58,22 @@ const segmentRule: SegmentRule = {
   segmentMs: Number.MAX_SAFE_INTEGER,
 }
 
+/** The commands whose effect no replica reads. */
+const bookkeeping: ReadonlySet<MetadataCommand['kind']> = new Set([
+  'allocate-producer-ids',
+  'set-backup-time',
+])
+
 export class MetadataMachine {
   readonly #log: LogProgress
   /** The current metadata. Callers may read it, but only `apply` may modify it. */
   readonly state: MetadataState
+  #settingsIndex: number
 
   constructor(state: MetadataState, log: LogProgress = new LogProgress(segmentRule)) {
     this.state = state
     this.#log = log
+    this.#settingsIndex = log.applied.index
   }
 
   /**
@@ -86,6 +94,13 @@ export class MetadataMachine {
 
   get applied(): LogPoint {
     return this.#log.applied
+  }
+  /**
+   * An index after which no applied entry has changed anything that a replica depends on. Work that visits every replica
+   * follows this index instead of `applied`, so that a backup or a new producer does not cause it.
+   */
+  get settingsIndex(): number {
+    return this.#settingsIndex
   }
   get logStart(): RollPoint {
     return this.#log.logStart
@@ -236,6 +251,7 @@ export class MetadataMachine {
       return { ...this.#advance(entry), reply: answered.reply, repeated: true }
     }
     const { reply, change } = execute(this.state, command, entry)
+    if (!bookkeeping.has(command.kind)) this.#settingsIndex = entry.index
     this.#remember({ requestId, index: entry.index, reply })
     const result = { ...this.#advance(entry), reply }
     return change === undefined ? result : { ...result, change }

@@ -12,7 +12,7 @@ export interface IdleReplica {
 export interface IdleReplicasOptions {
   readonly host: Pick<Host, 'setTimer'>
   readonly clusterClock: Clock & { trustedWallMs(): number | undefined }
-  /** Returns the index up to which this node has applied the metadata log. */
+  /** Returns the `settingsIndex` of this node's metadata. */
   metadataIndex(): number
 }
 

@@ -62,7 +62,7 @@ export class NodeHistory {
   readonly #meters = new Set<ReplicaMeter>()
   /** The replicas that have changed since the last sample. */
   readonly #changed = new Set<ReplicaMeter>()
-  /** The meters by section, as of this metadata index. It is undefined after a meter was opened or closed. */
+  /** The meters by section, as of this `settingsIndex`. It is undefined after a meter was opened or closed. */
   #grouped:
     | { readonly index: number; readonly sections: Map<ActivitySection, SectionMeters> }
     | undefined
@@ -103,6 +103,10 @@ export class NodeHistory {
   /** Returns the meters of all partition replicas that run on this node. */
   meters(): Iterable<ReplicaMeter> {
     return this.#meters
+  }
+
+  metersOf(topicId: number): ReplicaMeter[] {
+    return [...this.#meters].filter(({ shard }) => shard.topicId === topicId)
   }
 
   /** Takes a sample if a step has ended. It must be called several times in each step. */
@@ -210,7 +214,7 @@ export class NodeHistory {
   }
 
   #metersBySection(): ReadonlyMap<ActivitySection, SectionMeters> {
-    const { index } = this.#dependencies.metadata().applied
+    const index = this.#dependencies.metadata().settingsIndex
     if (this.#grouped?.index === index) return this.#grouped.sections
     const sections = new Map<ActivitySection, SectionMeters>()
     for (const [section, meters] of groupBy(this.#meters, ({ shard }) => this.#sectionOf(shard))) {
