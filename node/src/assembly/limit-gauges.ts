@@ -259,8 +259,11 @@ const gauges: { readonly [Name in WatchedLimit]: Gauge | PartitionGauge } = {
     report(shared.kafka.coordinator?.groups?.memoryBytes ?? 0, limits.kafkaMemberBytesMax),
 }
 
-/** Reads all gauges. It takes time in proportion to the replicas and the cursors on this node. */
-export function readUsage(node: GaugeSources): UsageReading {
+/**
+ * Reads all gauges. It takes time in proportion to the replicas and the cursors on this node. If `topicIds` is given, it
+ * reads the partition gauges only for these topics.
+ */
+export function readUsage(node: GaugeSources, topicIds?: ReadonlySet<number>): UsageReading {
   const ratios = new Map<WatchedLimit, number>()
   const filling: LimitUsage[] = []
   const ofLeaders: { readonly gauge: PartitionGauge; readonly report: ReportUsage }[] = []
@@ -278,7 +281,9 @@ export function readUsage(node: GaugeSources): UsageReading {
     if (typeof gauge === 'function') gauge(node, report)
     else ofLeaders.push({ gauge, report })
   }
-  for (const { leadership } of node.shared.held.led.values())
+  for (const { leadership } of node.shared.held.led.values()) {
+    if (topicIds?.has(leadership.host.shard.topicId) === false) continue
     for (const { gauge, report } of ofLeaders) gauge.atLeader(leadership, report, node)
+  }
   return { ratios, filling: filling.sort((one, other) => ratioOf(other) - ratioOf(one)) }
 }

@@ -2,16 +2,15 @@
 // no logic of its own.
 
 import type { ActorRef } from '@quorate/actors'
-import { type Peers, together } from '../api/peers.ts'
+import type { Peers } from '../api/peers.ts'
 import type { LedShard, MetadataLog, NodeContext } from '../handlers/common/context.ts'
 import { LongPolls } from '../handlers/common/long-polls.ts'
 import { OlderClients } from '../handlers/common/older-clients.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
-import type { PartitionDirectory } from '../partition/partition-directory.ts'
 import { BackupSource } from '../replication/backup-source.ts'
-import type { HealthMessage, ShardHealth } from '../replication/shard-health.ts'
+import type { ShardHealth } from '../replication/shard-health.ts'
 import { publicPlanOf } from '../storage/folder/plan.ts'
-import { metadataShard, type ShardId } from '../storage/log/log-entry.ts'
+import { metadataShard } from '../storage/log/log-entry.ts'
 import { readUsage, topicBytesOf } from './limit-gauges.ts'
 import { askMetadata } from './metadata-forwarder.ts'
 import type { NodeParts } from './node-parts.ts'
@@ -81,10 +80,12 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     peers,
     replicas: {
       get: (shard) => directory.ref(shard),
-      led: (done) => ledShards(directory, metadataActor, guarded(journal, 'groups', done)),
+      led: (done) =>
+        ledShards(parts.shared.history, metadataActor, guarded(journal, 'groups', done)),
     },
     health: {
       status: () => health.status(),
+      refusing: () => health.refusing(),
       diskMs: () => parts.storage.metrics().walWriteMs(host.monotonicMs()),
       levelHeldBy: () => level.heldBy(),
     },
@@ -102,7 +103,10 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     deadLetterIndexes,
     degrading,
     fullDisks: parts.shared.fullDisks,
-    usage: { filling: () => readUsage(parts).filling, topicBytes: () => topicBytesOf(directory) },
+    usage: {
+      filling: (topicIds) => readUsage(parts, topicIds).filling,
+      topicBytes: () => topicBytesOf(directory),
+    },
     attempts,
     senders,
     history: parts.shared.history,
@@ -141,20 +145,21 @@ function metadataLogOf(
   }
 }
 
+/** Reads the partitions directly, because a message to each would put thousands of messages ahead of the next send. */
 function ledShards(
-  directory: PartitionDirectory,
+  history: NodeContext['history'],
   metadataActor: ActorRef<MetadataMessage>,
   done: (shards: readonly LedShard[]) => void,
 ): void {
-  together<{ shard: ShardId; ref?: Pick<ActorRef<HealthMessage>, 'send'> | undefined }, LedShard[]>(
-    [{ shard: metadataShard, ref: metadataActor }, ...directory.all()],
-    ({ shard, ref }, answered) => {
-      const respond = (health: ShardHealth | undefined): void =>
-        answered(health === undefined ? [] : [{ shard, health }])
-      if (!ref?.send({ type: 'health', respond })) answered([])
-    },
-    (found) => done(found.flat()),
-  )
+  const respond = (ofMetadata: ShardHealth | undefined): void => {
+    const led: LedShard[] = ofMetadata ? [{ shard: metadataShard, health: ofMetadata }] : []
+    for (const { shard, replica } of history.meters()) {
+      const health = replica.host()?.role === 'leader' ? replica.health() : undefined
+      if (health !== undefined) led.push({ shard, health })
+    }
+    done(led)
+  }
+  if (!metadataActor.send({ type: 'health', respond })) respond(undefined)
 }
 
 /**

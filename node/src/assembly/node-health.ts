@@ -155,8 +155,7 @@ export class NodeHealth {
       amnesiac: directory.amnesiac(),
       retentionHeld: [...this.#retentionHeld].map(([shard, reason]) => ({ group: shard, reason })),
       ...damageOf([...faultReports(storage), ...storage.damage()]),
-      refusing:
-        storage.fault?.kind === 'lost' ? 'QUORATE_STORAGE_FAILED' : (storage.writable() ?? null),
+      refusing: this.refusing(),
       // A simulated disk may have no limit.
       ...(diskFreeBytes !== undefined && Number.isFinite(diskFreeBytes) && { diskFreeBytes }),
       peersUp: [...leadership.peersUp].sort(),
@@ -170,6 +169,11 @@ export class NodeHealth {
       ...(outOfDate !== undefined && { outOfDate }),
       ...this.refusals.status(leadership.peersUp),
     }
+  }
+
+  refusing(): OwnStatus['refusing'] {
+    const { storage } = this.#sources
+    return storage.fault?.kind === 'lost' ? 'QUORATE_STORAGE_FAILED' : (storage.writable() ?? null)
   }
 
   #tls(): Pick<OwnStatus, 'tls'> {

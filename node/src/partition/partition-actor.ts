@@ -31,7 +31,7 @@ import { kept } from './parts/kept.ts'
 import { describeReplica, type ShardReplicaState } from './replica-description.ts'
 import { addFirstGap } from './restore/restore-entries.ts'
 
-type Running = Exclude<PartitionMessage, { type: 'recovered' | 'describe' | 'health' | 'retire' }>
+type Running = Exclude<PartitionMessage, { type: 'recovered' | 'describe' | 'retire' }>
 
 const drainPollMs = 10
 
@@ -84,6 +84,8 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
       host: () => this.#shell.host,
       machine: () => this.#shell.machine,
       isHalted: () => this.#halted !== undefined,
+      health: () => this.#shell.health(),
+      describe: () => this.#describe(),
     })
     this.#shell.recover()
   }
@@ -130,9 +132,6 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
         return
       case 'describe':
         message.respond(this.#describe())
-        return
-      case 'health':
-        message.respond(this.#shell.health())
         return
       case 'repair':
         this.#shell.used()

@@ -12,7 +12,6 @@ import type {
 import type { ReplicaId } from '@quorate/raft'
 import type { Caller } from '../api/caller.ts'
 import type { RecoveredMessage, ReplicaMessage } from '../replication/replica-message.ts'
-import type { HealthMessage } from '../replication/shard-health.ts'
 import type { ShardId } from '../storage/log/log-entry.ts'
 import type { OpenKafkaTransaction } from './held/kafka-rules.ts'
 import type { ScheduleAuthor } from './held/schedule-changes.ts'
@@ -80,7 +79,6 @@ export type ServedCommand =
 
 export type PartitionMessage =
   | ServedCommand
-  | HealthMessage
   | { readonly type: 'describe'; respond(description: ShardReplicaState): void }
   | ReplicaMessage
   | RecoveredMessage

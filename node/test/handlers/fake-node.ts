@@ -244,6 +244,9 @@ export class FakeNode implements NodeContext {
   levelHeldBy(): readonly string[] {
     return this.heldBy
   }
+  refusing(): null {
+    return null
+  }
   status(): OwnStatus {
     return {
       node: 'n1',

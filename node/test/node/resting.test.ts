@@ -5,6 +5,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { sizeLevel } from '../../src/limits/level.ts'
 import { Mesh } from '../../src/mesh/mesh.ts'
 import { ReplicaMeter } from '../../src/partition/activity/replica-meter.ts'
+import { PartitionActor } from '../../src/partition/partition-actor.ts'
 import { RaftHost } from '../../src/replication/raft-host.ts'
 import { ReplicaMaintenance } from '../../src/replication/replica-maintenance.ts'
 import { TestCluster, type TestClusterOptions } from './cluster.ts'
@@ -66,6 +67,25 @@ describe('idle partitions', () => {
     const many = resting(60).idleWork()
     expect(many).toMatchObject({ raftMessages: 0, samples: 0, maintenance: 6 })
     expect(many.timers).toBeLessThan(few.timers + 10)
+  })
+
+  test('get no message for a report, a new producer or the time of a backup', () => {
+    const { cluster, client, idleWork } = resting(6)
+    const received = vi.spyOn(PartitionActor.prototype, 'receive').mock
+    expect(client.call('status', undefined)).toMatchObject({ underReplicatedCount: 0 })
+    const roles = client
+      .call('describe', 'orders')
+      .partitionStates.map(({ replicas }: { replicas: { role: string }[] }) =>
+        replicas.map(({ role }) => role).sort(),
+      )
+    expect(roles).toEqual(Array(6).fill(['follower', 'follower', 'leader']))
+    const verbs = ['diagnose', 'partitions', 'usage', 'txn-list', 'schedule-list'] as const
+    for (const verb of [...verbs, 'backup-logs', 'producer'] as const)
+      expect(client.call(verb, undefined), verb).not.toHaveProperty('error')
+    expect(client.call('backup-done', undefined, { timeMs: 1 })).toEqual({})
+    expect(idleWork().samples).toBe(0)
+    cluster.pass(10_000)
+    expect(received.calls).toHaveLength(0)
   })
 
   test('rest again after a write, which every replica has applied by then', () => {

@@ -169,7 +169,9 @@ export interface AccessReport {
 export type OwnStatus = Omit<NodeState, 'up'>
 
 interface LocalHealth {
+  /** Returns the node's status, for which it visits all its replicas. */
   status(): OwnStatus
+  refusing(): OwnStatus['refusing']
   /** Returns the recent duration of a WAL write on this node, or undefined if it is unknown. */
   diskMs(): number | undefined
   /** Returns the nodes that prevent the cluster from reaching its next feature level. */
@@ -178,8 +180,11 @@ interface LocalHealth {
 
 /** Measures how full this node is. Each call visits all its replicas, so call it once for each request. */
 interface LocalUsage {
-  /** Returns the instances of limits that have reached `warningShare`, the fullest first. */
-  filling(): readonly LimitUsage[]
+  /**
+   * Returns the instances of limits that have reached `warningShare`, the fullest first. With `topicIds`, it may leave
+   * out the limits of other topics.
+   */
+  filling(topicIds?: ReadonlySet<number>): readonly LimitUsage[]
   /** Returns the size of this node's logs, by topic id. */
   topicBytes(): ReadonlyMap<number, number>
 }

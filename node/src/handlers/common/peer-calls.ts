@@ -2,6 +2,7 @@
 
 import { QuorateError, type Verb } from '@quorate/protocol'
 import type { ReplyOf } from '@quorate/protocol/private'
+import type { Payer } from '../../access/time-shares.ts'
 import type { PeerInvocation, PeerMethod, PeerOutcome } from '../../api/peers.ts'
 import type { CallResult } from '../../api/request.ts'
 import { all, runTask, type Task, type TaskScope, waitFor, waitInShare } from '../../api/task.ts'
@@ -10,6 +11,9 @@ import { invariant } from '../../observe/invariants.ts'
 import type { Needs } from './context.ts'
 
 type Method<Body, Reply> = PeerMethod<Body, Reply, never>
+
+/** The account for the time that this node spends on its part of reports. A peer request does not say who has asked. */
+export const peerReports: Payer = { login: undefined, door: 'mesh', peer: 'reports' }
 
 /** Calls a method on a node, which may be this one. */
 export function callPeer<Body, Reply>(

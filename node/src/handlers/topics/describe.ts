@@ -10,15 +10,25 @@ import { all, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
 import type { ReplicaPlace } from '../../replication/places.ts'
+import { mapInSteps } from '../../text/steps.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { leaderHint, nodeAddresses } from '../common/leaders.ts'
 import { catchUp } from '../common/metadata.ts'
-import { callUnlessSilent, servedBy } from '../common/peer-calls.ts'
+import { callUnlessSilent, peerReports, servedBy } from '../common/peer-calls.ts'
 import { countsField, resolveTopic } from '../common/topic-lookup.ts'
 import { summaryOf } from './options.ts'
 
 type Context = Needs<
-  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas' | 'olderClients'
+  | 'guard'
+  | 'host'
+  | 'cluster'
+  | 'metadata'
+  | 'metadataLog'
+  | 'peers'
+  | 'replicas'
+  | 'olderClients'
+  | 'history'
+  | 'shares'
 >
 
 function* handleDescribe(context: Context, request: ApiRequest<'describe'>): ReplyTask<'describe'> {
@@ -51,13 +61,19 @@ const describeMethod: PeerMethod<
   ),
   serve: servedBy(function* (context, { topicId, partitions }) {
     const length = Math.min(partitions, limits.partitionsPerTopicMax)
-    const reports = Array.from({ length }, (_, partition) =>
+    const unread = new Set(Array.from({ length }, (_, partition) => partition))
+    const meters = context.history.metersOf(topicId)
+    const running = meters.filter(({ shard }) => unread.delete(shard.partition))
+    const steps = mapInSteps(running, ({ replica }): ReplicaReport => replica.describe())
+    const read = yield* context.shares.paced(peerReports, steps)
+    // An actor that is about to start or restart has no meter yet, and answers once it runs.
+    const asked = Array.from(unread, (partition) =>
       waitFor<ReplicaReport | undefined>((respond) => {
         const replica = context.replicas.get({ topicId, partition })
         if (!replica?.send({ type: 'describe', respond })) respond(undefined)
       }),
     )
-    return (yield* all(reports)).filter((each) => each !== undefined)
+    return [...read, ...(yield* all(asked)).filter((each) => each !== undefined)]
   }),
 }
 

@@ -4,11 +4,13 @@
 
 import { stepAt, stepMs, stepsAheadMax } from '../../observe/time-series.ts'
 import type { RaftHost } from '../../replication/raft-host.ts'
+import type { ShardHealth } from '../../replication/shard-health.ts'
 import { readableOf } from '../../storage/log/compound-entry.ts'
 import type { LogEntry, ShardId } from '../../storage/log/log-entry.ts'
 import { firstOpen, isOfReplays, openBelow } from '../cursors/cursor.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import { cursors } from '../parts/cursors.ts'
+import type { ShardReplicaState } from '../replica-description.ts'
 import type { ActivitySection } from './section.ts'
 
 export interface MeteredReplica {
@@ -16,6 +18,9 @@ export interface MeteredReplica {
   host(): RaftHost | undefined
   machine(): PartitionMachine | undefined
   isHalted(): boolean
+  /** Returns the shard's health, or undefined unless this replica leads. */
+  health(): ShardHealth | undefined
+  describe(): ShardReplicaState
 }
 
 export interface MeterDependencies {
