@@ -4,9 +4,11 @@
 
 import { type DiagnoseReply, type Diagnosis, type Finding, isLetterTopic } from '@quorate/protocol'
 import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
+import { sizeLevel } from '../../limits/level.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { FullDisks } from '../../partition/intake/full-disks.ts'
+import { mapInSteps, type Steps } from '../../text/steps.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { unknownGroup } from '../common/group-lookup.ts'
 import { reachesMetadataQuorum, trySynchronize } from '../common/metadata.ts'
@@ -21,7 +23,15 @@ import { askOperators } from './refusals.ts'
 import { finding } from './verdicts.ts'
 
 type Context = Needs<
-  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'held' | 'fullDisks'
+  | 'guard'
+  | 'host'
+  | 'cluster'
+  | 'metadata'
+  | 'metadataLog'
+  | 'peers'
+  | 'held'
+  | 'fullDisks'
+  | 'shares'
 >
 
 interface Subject {
@@ -46,14 +56,11 @@ function* handleDiagnose(context: Context, request: ApiRequest<'diagnose'>): Rep
   const asked = firstToAsk(left, ({ topic }) => topic)
   const subjects = asked.map(({ topic, group }) => ({ topicId: topic.id, groupId: group?.id }))
   if (asked.length === 0) return { diagnoses: [] }
-  const { answers, failures } = yield* callAll(context, factsMethod, { subjects })
-  return replyOf(
-    context,
-    request,
-    left,
-    answers,
-    roundOf(context, request, answers, failures.length),
-  )
+  const wanted = { subjects, ...(context.cluster.level.has(sizeLevel) && { isBrief: true }) }
+  const { answers, failures } = yield* callAll(context, factsMethod, wanted)
+  const round = roundOf(context, request, answers, failures.length)
+  const steps = replyOf(context, request, left, answers, round)
+  return yield* context.shares.paced(request.caller, steps)
 }
 
 function roundOf(
@@ -127,16 +134,16 @@ function rankOf({ topic, group }: Subject): number[] {
   return [topic.id, group?.id ?? 0]
 }
 
-function replyOf(
+function* replyOf(
   context: Context,
   request: AnyRequest,
   left: readonly Subject[],
   answers: readonly NodeFacts[],
   round: DiagnosisContext,
-): DiagnoseReply {
+): Steps<DiagnoseReply> {
   const told = left.slice(0, Math.min(...answers.map(({ facts }) => facts.length)))
   const diagnoses = firstWithin(
-    told.map(({ topic, group }, at) => {
+    yield* mapInSteps(told, ({ topic, group }, at) => {
       const ofNodes = answers.map(({ facts, ...node }) => ({ ...node, here: facts[at]! }))
       const facts = factsOf(topic, group, ofNodes, round)
       return round.isLimited ? limitedDiagnosis(context, request, facts) : diagnosisOf(facts)

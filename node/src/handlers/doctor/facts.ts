@@ -20,6 +20,7 @@ import type { SizedTopic } from '../common/filling-limits.ts'
 import { latestOf } from '../groups/members.ts'
 import type { FactsHere, NodeFacts } from './node-facts.ts'
 import {
+  emptySummary,
   type GroupProgress,
   most,
   noOldestMs,
@@ -92,7 +93,7 @@ export function factsOf(
 ): Facts {
   const { nowMs } = round
   const all = answers.map(({ here }) => here)
-  const summary = sumOf(all.map((here) => here.summary))
+  const summary = sumOf(all.flatMap((here) => here.summary ?? []))
   const led = new Set(
     group ? summary.lags.map(([partition]) => partition) : all.flatMap((here) => here.led),
   )
@@ -116,7 +117,9 @@ export function factsOf(
     ...{ topic, group, members },
     progress: progressOf(summary),
     pooledRate: sum(
-      all.map((here) => here.pooledRate ?? progressOf(here.summary).counts.attemptRate),
+      all.map(
+        (here) => here.pooledRate ?? progressOf(here.summary ?? emptySummary).counts.attemptRate,
+      ),
     ),
     deadLetters: deadLettersOf(all.map(({ letters }) => letters)),
     lags: summary.lags.filter(([partition]) => partition !== replayPartition),

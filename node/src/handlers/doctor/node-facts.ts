@@ -51,6 +51,11 @@ type Context = Needs<
 >
 
 const subjectSchema = s.inline({ topicId: s.integer, groupId: s.optionalOrUndefined(s.integer) })
+const requestSchema = s.inline({
+  subjects: s.list(subjectSchema),
+  /** True if the answer may leave out empty summaries, which would be most of its size. Older nodes ignore it. */
+  isBrief: s.optionalOrUndefined(s.flag),
+})
 const factsSchema = s.inline({
   /** The partitions that this node leads. */
   led: s.list(s.integer),
@@ -68,7 +73,8 @@ const factsSchema = s.inline({
   /** The limits of the topic and the group that are nearly full, if any. Older nodes omit this field. */
   filling: s.optionalOrUndefined(s.list(fillingLimit)),
   slowest: s.optionalOrUndefined(s.inline({ partition: s.integer, commitMs: s.number })),
-  summary: summarySchema,
+  /** A brief answer omits the summary if the node leads no partition of the group, or there is no group. */
+  summary: s.optionalOrUndefined(summarySchema),
   memberCount: s.integer,
   handlers: s.number,
   /**
@@ -107,15 +113,14 @@ const answerSchema = s.inline({
   facts: s.refined(s.list(factsSchema), { minItems: 1 }),
 })
 
-type Subject = ValueOf<typeof subjectSchema>
 export type FactsHere = ValueOf<typeof factsSchema>
 export type NodeFacts = ValueOf<typeof answerSchema>
 
-export const factsMethod: PeerMethod<{ subjects: readonly Subject[] }, NodeFacts, Context> = {
+export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, Context> = {
   name: 'doctor-facts',
-  request: s.inline({ subjects: s.list(subjectSchema) }),
+  request: requestSchema,
   reply: answerSchema,
-  serve: servedBy(function* (context, { subjects }) {
+  serve: servedBy(function* (context, { subjects, isBrief = false }) {
     const lanes = subjects.map(({ groupId = 0 }) => lanesOf(context, groupId))
     const states = yield* readStates(lanes.flat(), true)
     const leaders = [...context.held.led.values()].map(({ leadership }) => leadership)
@@ -128,20 +133,25 @@ export const factsMethod: PeerMethod<{ subjects: readonly Subject[] }, NodeFacts
         return [id, { ...ofTopic(own, nowMs), ahead: aheadOf(context, id, own) }]
       }),
     )
-    const usages = groupBy(context.usage.filling(), ({ topicId = 0 }) => topicId)
+    const queueIds = subjects.flatMap(({ groupId = 0 }) => queueIdOf(context, groupId) ?? [])
+    const filling = context.usage.filling(new Set([...topicIds, ...queueIds]))
+    const usages = groupBy(filling, ({ topicId = 0 }) => topicId)
     const pooledRates = new Map<string, number>()
-    const facts = subjects.map(({ topicId, groupId = 0 }, at) => ({
-      ...topics.get(topicId)!,
-      ...ofGroup(context, { topicId, groupId }, lanes[at]!, states),
-      pooledRate: pooledRateOf(context, groupId, pooledRates),
-      letters: lettersOf(context, groupId),
-      filling: fillingOf(context, { topicId, groupId }, usages),
-    }))
-    const reads = facts.flatMap(({ summary }, at) =>
-      summary.hot.map((key) => nameKey(key, lanes[at]!)),
+    const facts = subjects.map(
+      ({ topicId, groupId = 0 }, at): FactsHere => ({
+        ...topics.get(topicId)!,
+        ...ofGroup(context, { topicId, groupId }, lanes[at]!, states),
+        ...(isBrief && lanes[at]!.length === 0 && { summary: undefined }),
+        pooledRate: pooledRateOf(context, groupId, pooledRates),
+        letters: lettersOf(context, groupId),
+        filling: fillingOf(context, { topicId, groupId }, usages),
+      }),
+    )
+    const reads = facts.flatMap(
+      ({ summary }, at) => summary?.hot.map((key) => nameKey(key, lanes[at]!)) ?? [],
     )
     yield* fewAtOnce(reads, limits.peerQuestionTimeoutMs / 4)
-    const refusing = context.health.status().refusing ?? undefined
+    const refusing = context.health.refusing() ?? undefined
     const isAnyFull = refusing === 'QUORATE_DISK_FULL' || !context.fullDisks.isEmpty
     return {
       node: context.cluster.self,
@@ -152,6 +162,12 @@ export const factsMethod: PeerMethod<{ subjects: readonly Subject[] }, NodeFacts
       facts: firstWithin(facts),
     }
   }),
+}
+
+/** Returns the topic id of a group's dead-letter queue, if it has one. */
+function queueIdOf(context: Context, groupId: number): number | undefined {
+  const name = context.metadata().groupById(groupId)?.name
+  return name === undefined ? undefined : letterTopicOf(context.metadata().state, name)?.id
 }
 
 /**
@@ -165,8 +181,8 @@ function fillingOf(
 ): FactsHere['filling'] {
   if (usages.size === 0) return undefined
   const name = context.metadata().groupById(groupId)?.name
-  const queue = name === undefined ? undefined : letterTopicOf(context.metadata().state, name)
-  const own = [topicId, ...(queue ? [queue.id] : [])]
+  const queueId = queueIdOf(context, groupId)
+  const own = [topicId, ...(queueId === undefined ? [] : [queueId])]
     .flatMap((id) => usages.get(id) ?? [])
     .filter((each) => (each.groupId ?? groupId) === groupId)
   const byName = (usages.get(0) ?? []).filter(({ group }) => group !== undefined && group === name)

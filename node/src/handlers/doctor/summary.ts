@@ -156,7 +156,14 @@ function progressHere(state: GroupPartition, flow: FlowFacts, obstacles: Obstacl
   }
 }
 
+/** The summary of no partitions. Thousands of topics may share it, so nothing may modify it. */
+export const emptySummary: Summary = added([])
+
 export function sumOf(all: readonly Summary[]): Summary {
+  return all.length === 0 ? emptySummary : added(all)
+}
+
+function added(all: readonly Summary[]): Summary {
   const oldest = all.map(({ oldestTimestampMs }) => oldestTimestampMs)
   const handlerMs = all.flatMap(({ usualHandlerMs }) => usualHandlerMs ?? [])
   return {
