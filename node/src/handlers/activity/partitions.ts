@@ -2,11 +2,11 @@
 // (replica-rows.ts). It uses this node's copy of the metadata, so it also works without a quorum.
 
 import { validTopicName } from '@quorate/protocol'
-import type { PartitionSummary, ReplicaSummary } from '@quorate/protocol/private'
+import type { PartitionSummary, ReplicaSummary, ReplyOf } from '@quorate/protocol/private'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
-import { mapInSteps, type Steps } from '../../text/steps.ts'
+import type { Steps } from '../../text/steps.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { isMajorityUp } from '../common/metadata.ts'
 import { firstWithin, shownName } from '../common/page.ts'
@@ -22,10 +22,37 @@ import {
 } from './replica-rows.ts'
 
 type Context = Needs<'cluster' | 'metadata' | 'peers' | 'shares'>
-/** The rows of each node that has answered, by `keyOf`. */
-type Rows = ReadonlyMap<string, ReadonlyMap<number, ReplicaRow>>
+type PartitionsPage = ReplyOf<'partitions'>
+
+interface Reports {
+  /** The rows of each node that has answered, by `keyOf`. */
+  readonly rows: ReadonlyMap<string, ReadonlyMap<number, ReplicaRow>>
+  /** The nodes whose version cannot answer. */
+  readonly older: ReadonlySet<string>
+}
+
+/** One replica of a partition, as its node has reported it. */
+interface ReportedMember {
+  readonly node: string
+  readonly replicaId: number
+  readonly row: ReplicaRow | undefined
+  readonly role: ReplicaSummary['role']
+  readonly term: number
+  readonly flags: number
+}
+
+/** The latest term of a partition, and who leads in it. */
+interface PartitionStanding {
+  readonly members: readonly ReportedMember[]
+  readonly term: number
+  /** The member that has itself reported that it leads in `term`. */
+  readonly leading: ReportedMember | undefined
+  readonly leader: string | undefined
+}
 
 const defaultLimit = 1000
+/** The number of partitions between two points at which a page may pause. */
+const stepPartitions = 100
 
 function* handlePartitions(
   context: Context,
@@ -42,44 +69,50 @@ function* handlePartitions(
         .topics()
         .filter((topic) => validTopicName(topic.name))
   const { answers, older } = yield* askNodes(context, replicaRowsMethod, { topicId: named?.id })
-  const all = yield* context.shares.paced(
-    request.caller,
-    summaries(context, topics, answers, older),
-  )
-  const left = all.filter(isLeft)
-  const partitions = firstWithin(left.slice(0, limit), limits.pageBytesMax, bytesAtMost)
-  const last = partitions.length < left.length ? partitions.at(-1) : undefined
-  return {
-    partitions,
-    total: all.length,
-    leaderless: all.filter(({ leader }) => leader === undefined).length,
-    ...(last && { next: `${last.topic}/${last.partition}` }),
+  const rows = new Map<string, ReadonlyMap<number, ReplicaRow>>()
+  function* steps(): Steps<PartitionsPage> {
+    for (const [node, own] of answers) {
+      yield
+      rows.set(node, byKey(own))
+    }
+    return yield* pageOf(context, { rows, older }, topics, isLeft, limit)
   }
+  return yield* context.shares.paced(request.caller, steps())
 }
 
-/** Returns the summaries of all partitions of the topics. Every page needs them all, to count those without a leader. */
-function* summaries(
+/** Builds summaries only for the page, but visits every partition, to count those without a leader. */
+function* pageOf(
   context: Context,
+  reports: Reports,
   topics: readonly TopicMetadata[],
-  answers: ReadonlyMap<string, readonly ReplicaRow[]>,
-  older: ReadonlySet<string>,
-): Steps<PartitionSummary[]> {
-  const rows: Rows = new Map(yield* mapInSteps([...answers], ([node, own]) => [node, byKey(own)]))
-  const all: PartitionSummary[] = []
+  isLeft: (topic: string, partition: number) => boolean,
+  limit: number,
+): Steps<PartitionsPage> {
+  const first: PartitionSummary[] = []
+  let [total, leaderless, left] = [0, 0, 0]
   for (const topic of topics) {
-    yield
-    for (const places of topic.partitions) all.push(summaryOf(context, rows, older, topic, places))
+    for (const places of topic.partitions) {
+      if (total % stepPartitions === 0) yield
+      total += 1
+      const standing = standingOf(context, reports, topic.id, places)
+      if (standing.leader === undefined) leaderless += 1
+      if (!isLeft(topic.name, places.partition)) continue
+      left += 1
+      if (left <= limit) first.push(summaryOf(topic.name, places.partition, standing))
+    }
   }
-  return all
+  const partitions = firstWithin(first, limits.pageBytesMax, bytesAtMost)
+  const last = partitions.length < left ? partitions.at(-1) : undefined
+  return { partitions, total, leaderless, ...(last && { next: `${last.topic}/${last.partition}` }) }
 }
 
 /** Parses the paging token, and returns a test of whether a partition comes after it. */
-function startAfter(after: string | undefined): (summary: PartitionSummary) => boolean {
+function startAfter(after: string | undefined): (topic: string, partition: number) => boolean {
   if (after === undefined) return () => true
   const [, name, digits] = /^([^/]+)\/(\d{1,9})$/.exec(after) ?? []
   if (name === undefined)
     throw invalidRequest('after must be the value of next in the previous page')
-  return ({ topic, partition }) => topic > name || (topic === name && partition > Number(digits))
+  return (topic, partition) => topic > name || (topic === name && partition > Number(digits))
 }
 
 /** Returns an upper bound of a summary's size in JSON, which is much cheaper than encoding it. */
@@ -95,29 +128,31 @@ function keyOf(topicId: number, partition: number): number {
 }
 
 function byKey(rows: readonly ReplicaRow[]): ReadonlyMap<number, ReplicaRow> {
-  return new Map(rows.map((row) => [keyOf(row[0], row[1]), row]))
+  const found = new Map<number, ReplicaRow>()
+  for (const row of rows) found.set(keyOf(row[0], row[1]), row)
+  return found
 }
 
-function summaryOf(
+function standingOf(
   { cluster }: Context,
-  rows: Rows,
-  older: ReadonlySet<string>,
-  topic: TopicMetadata,
+  { rows, older }: Reports,
+  topicId: number,
   places: TopicPartition,
-): PartitionSummary {
+): PartitionStanding {
   const { partition } = places
-  const key = keyOf(topic.id, partition)
-  const members = membersOf(places).map(({ nodeId: node, replicaId }) => {
+  const key = keyOf(topicId, partition)
+  const members = membersOf(places).map(({ nodeId: node, replicaId }): ReportedMember => {
     const row = rows.get(node)?.get(key)
     // A node that answers without a row is still creating the replica, or has lost its files.
     const withoutRow = rows.has(node) ? 'recovering' : older.has(node) ? 'unknown' : 'unreachable'
     const role = (row && rowRoles[row[2]]) ?? withoutRow
     return { node, replicaId, row, role, term: row?.[3] ?? 0, flags: row?.[4] ?? 0 }
   })
-  const hint = cluster.leaders.get({ topicId: topic.id, partition })
+  const hint = cluster.leaders.get({ topicId, partition })
   const term = members.reduce((most, member) => Math.max(most, member.term), hint?.term ?? 0)
+  const leading = members.find((member) => member.role === 'leader' && member.term === term)
+  if (leading !== undefined) return { members, term, leading, leader: leading.node }
   const current = members.filter((member) => member.term === term)
-  const leading = current.find(({ role }) => role === 'leader')
   // A leader that is only slow to answer, or runs an older version, still leads while a replica follows it. If no
   // replica can tell, the leader's own announcement holds while it and a majority of the replicas are connected.
   const hinted = hint?.term === term ? hint.node : undefined
@@ -130,7 +165,14 @@ function summaryOf(
         members.map(({ node }) => node),
       )
   const isHintValid = hinted !== undefined && !rows.has(hinted) && isFollowed
-  const leader = leading?.node ?? (isHintValid ? hinted : undefined)
+  return { members, term, leading, leader: isHintValid ? hinted : undefined }
+}
+
+function summaryOf(
+  topic: string,
+  partition: number,
+  { members, term, leading, leader }: PartitionStanding,
+): PartitionSummary {
   const replicas = members.map((member): ReplicaSummary => {
     const behind = member === leading ? 0 : behindOf(leading?.row, member.replicaId)
     return {
@@ -141,7 +183,7 @@ function summaryOf(
       ...((member.flags & repairingFlag) !== 0 && { repairing: true }),
     }
   })
-  return { topic: topic.name, partition, ...(leader !== undefined && { leader }), term, replicas }
+  return { topic, partition, ...(leader !== undefined && { leader }), term, replicas }
 }
 
 function behindOf(leader: ReplicaRow | undefined, replicaId: number): number | undefined {

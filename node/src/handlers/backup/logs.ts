@@ -5,13 +5,16 @@ import type { BackupLogsReply } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { resultOf } from '../../api/task.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import { metadataShard } from '../../storage/log/log-entry.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { nodeAddresses } from '../common/leaders.ts'
 import { synchronize } from '../common/metadata.ts'
-import { firstWithin, pageStart } from '../common/page.ts'
+import { firstWithinInSteps, pageStart } from '../common/page.ts'
 
-type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'backupSource'>
+type Context = Needs<
+  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'backupSource' | 'shares'
+>
 type TopicLogs = BackupLogsReply['topics'][number]
 
 /** A connection that goes on copying is audited again after this time. */
@@ -46,7 +49,10 @@ function* handleLogs(
   const { clusterId, topics } = context.metadata().state
   const ids = [metadataShard.topicId, ...topics.keys()].filter((id) => id > afterId)
   ids.sort((one, other) => one - other)
-  const page = firstWithin(logsOfTopics(context, ids))
+  // The topics are looked up now, because one may be deleted between two steps.
+  const listed = ids.map((topicId) => ({ topicId, topic: topics.get(topicId) }))
+  const steps = firstWithinInSteps(logsOfTopics(context, listed))
+  const page = yield* context.shares.paced(request.caller, steps)
   return {
     clusterId,
     node: cluster.self,
@@ -56,10 +62,12 @@ function* handleLogs(
   }
 }
 
-function* logsOfTopics(context: Context, ids: readonly number[]): Generator<TopicLogs> {
-  const { cluster, backupSource } = context
-  for (const topicId of ids) {
-    const topic = context.metadata().topicById(topicId)
+/** `topic` is undefined for the metadata log. */
+function* logsOfTopics(
+  { cluster, backupSource }: Context,
+  listed: readonly { readonly topicId: number; readonly topic: TopicMetadata | undefined }[],
+): Generator<TopicLogs> {
+  for (const { topicId, topic } of listed) {
     const logs = (topic?.partitions ?? [metadataShard]).flatMap(({ partition }) => {
       const shard = { topicId, partition }
       const log = backupSource.logOf(shard)

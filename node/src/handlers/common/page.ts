@@ -6,6 +6,7 @@ import { invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
+import { finished, type Steps } from '../../text/steps.ts'
 
 /** Returns the longest prefix of `items` whose total weight is within `bound`. The first item is always included. */
 export function firstWithin<Item>(
@@ -13,12 +14,22 @@ export function firstWithin<Item>(
   bound: number = limits.pageBytesMax,
   weightOf: (item: Item) => number = jsonBytes,
 ): Item[] {
+  return finished(firstWithinInSteps(items, bound, weightOf))
+}
+
+/** Works like `firstWithin`, but may pause after each item. */
+export function* firstWithinInSteps<Item>(
+  items: Iterable<Item>,
+  bound: number = limits.pageBytesMax,
+  weightOf: (item: Item) => number = jsonBytes,
+): Steps<Item[]> {
   const taken: Item[] = []
   let weight = 0
   for (const item of items) {
     weight += weightOf(item)
     if (weight > bound && taken.length > 0) break
     taken.push(item)
+    yield
   }
   return taken
 }

@@ -20,12 +20,14 @@ import { wantedReplicas } from '../../metadata/state.ts'
 import { reportedOptions } from '../../metadata/topic-config.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { applyChange, reachLevel, synchronize } from '../common/metadata.ts'
-import { firstWithin } from '../common/page.ts'
+import { firstWithinInSteps } from '../common/page.ts'
 import { countsField, missingTopic, visibleTopics } from '../common/topic-lookup.ts'
 import { awaitLeadersMethod } from './await-usable.ts'
 import { checkGrowth, grow, growthRisks, topicUseMethod } from './grow.ts'
 
-type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'plan'>
+type Context = Needs<
+  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'plan' | 'shares'
+>
 
 function* handleCreate(context: Context, request: ApiRequest<'create'>): ReplyTask<'create'> {
   const { topic: name, body } = request
@@ -97,7 +99,10 @@ function* handleList(context: Context, request: ApiRequest<'list'>): ReplyTask<'
     return { topics: all.map((topic) => summaryOf(context, topic, topic.config)) }
   }
   const left = all.filter(({ name }) => name > after && subjectMatches(pattern, name))
-  const topics = firstWithin(summariesOf(context, left))
+  const topics = yield* context.shares.paced(
+    request.caller,
+    firstWithinInSteps(summariesOf(context, left)),
+  )
   return {
     topics,
     ...(topics.length < left.length && { next: left[topics.length - 1]!.name }),
