@@ -8,6 +8,9 @@ import { MemoryCgroup } from '../../src/process/memory-cgroup.ts'
 export const mib = 1024 * 1024
 export const nodeLimitBytes = 1024 * mib
 
+/** Deleting the files of 15,000 replicas can take minutes. */
+const cleanUpMs = 600_000
+
 /** Starts the cluster for one test. The test fails if the kernel has killed a node for lack of memory. */
 export async function startLimitedCluster(options: PlannedOptions = {}): Promise<PlannedCluster> {
   const cgroups = new Map<string, MemoryCgroup>()
@@ -21,7 +24,7 @@ export async function startLimitedCluster(options: PlannedOptions = {}): Promise
     const killed = [...cgroups].filter(([, { kills }]) => kills > 0).map(([id]) => id)
     for (const cgroup of cgroups.values()) cgroup.remove()
     expect(killed, 'the nodes that ran out of memory').toEqual([])
-  })
+  }, cleanUpMs)
   cluster = await PlannedCluster.start({ ...options, launcher })
   return cluster
 }
