@@ -3,14 +3,17 @@
 
 import type { ActorRef } from '@quorate/actors'
 import type { Peers } from '../api/peers.ts'
+import { type Task, waitFor } from '../api/task.ts'
 import type { LedShard, MetadataLog, NodeContext } from '../handlers/common/context.ts'
 import { LongPolls } from '../handlers/common/long-polls.ts'
 import { OlderClients } from '../handlers/common/older-clients.ts'
+import { ReportPacer } from '../handlers/common/report-pacer.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import { BackupSource } from '../replication/backup-source.ts'
 import type { ShardHealth } from '../replication/shard-health.ts'
 import { publicPlanOf } from '../storage/folder/plan.ts'
 import { metadataShard } from '../storage/log/log-entry.ts'
+import type { Steps } from '../text/steps.ts'
 import { readUsage, topicBytesOf } from './limit-gauges.ts'
 import { askMetadata } from './metadata-forwarder.ts'
 import type { NodeParts } from './node-parts.ts'
@@ -50,6 +53,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
   const { nodeId, environment, journal, directory, members, givenUp, level, health } = parts
   const { host, random } = environment
   const { groups, held, checks, deadLetterIndexes, degrading, attempts, senders } = parts.shared
+  const reports = new ReportPacer(host)
   return {
     host: {
       monotonicMs: () => host.monotonicMs(),
@@ -74,14 +78,14 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     plan: publicPlanOf(parts.opened.identity.plan),
     guard: parts.guard,
     shares: parts.logins.shares,
+    reports,
     access: parts.access,
     metadata: () => parts.machine,
     metadataLog: metadataLogOf(metadataActor, `${nodeId}/${environment.session}`, journal),
     peers,
     replicas: {
       get: (shard) => directory.ref(shard),
-      led: (done) =>
-        ledShards(parts.shared.history, metadataActor, guarded(journal, 'groups', done)),
+      led: () => ledShards(parts.shared.history, metadataActor, reports),
     },
     health: {
       status: () => health.status(),
@@ -145,21 +149,28 @@ function metadataLogOf(
   }
 }
 
-/** Reads the partitions directly, because a message to each would put thousands of messages ahead of the next send. */
-function ledShards(
+function* ledShards(
   history: NodeContext['history'],
   metadataActor: ActorRef<MetadataMessage>,
-  done: (shards: readonly LedShard[]) => void,
-): void {
-  const respond = (ofMetadata: ShardHealth | undefined): void => {
-    const led: LedShard[] = ofMetadata ? [{ shard: metadataShard, health: ofMetadata }] : []
-    for (const { shard, replica } of history.meters()) {
-      const health = replica.host()?.role === 'leader' ? replica.health() : undefined
-      if (health !== undefined) led.push({ shard, health })
-    }
-    done(led)
+  reports: ReportPacer,
+): Task<LedShard[]> {
+  const health = yield* waitFor<ShardHealth | undefined>((respond) => {
+    if (!metadataActor.send({ type: 'health', respond })) respond(undefined)
+  })
+  const partitions = yield* reports.paced(ledPartitions(history))
+  return health === undefined ? partitions : [{ shard: metadataShard, health }, ...partitions]
+}
+
+/** Reads the replicas directly, because a message to each would put thousands of messages ahead of the next send. */
+function* ledPartitions(history: NodeContext['history']): Steps<LedShard[]> {
+  const led: LedShard[] = []
+  for (const { shard, replica } of history.meters()) {
+    const health = replica.host()?.role === 'leader' ? replica.health() : undefined
+    if (health === undefined) continue
+    led.push({ shard, health })
+    yield
   }
-  if (!metadataActor.send({ type: 'health', respond })) respond(undefined)
+  return led
 }
 
 /**

@@ -76,6 +76,7 @@ export function losesQuorum({ voters, outgoing }: ShardHealth, ...nodeIds: strin
 /** Returns the nodes of the voters that are down or lagging. */
 export function missingNodes({ voters, outgoing }: ShardHealth): string[] {
   const missing = [...voters, ...outgoing].filter(({ current }) => !current)
+  if (missing.length === 0) return []
   const names = missing.map(({ nodeId, replicaId }) => nodeId ?? `replica ${replicaId}`)
   return [...new Set(names)].sort()
 }

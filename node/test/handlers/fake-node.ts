@@ -17,6 +17,7 @@ import { CurrentAccess, openTable } from '../../src/access/table.ts'
 import { TimeShares } from '../../src/access/time-shares.ts'
 import { ConnectedCaller, type DoorKind } from '../../src/api/caller.ts'
 import type { Respond } from '../../src/api/request.ts'
+import { waitFor } from '../../src/api/task.ts'
 import { natsAdapter } from '../../src/doors/nats/operations.ts'
 import { MeshPeers } from '../../src/doors/nats/peers.ts'
 import type { ReadonlyHeaders, WireReply, WireRequest } from '../../src/doors/nats/wire.ts'
@@ -24,6 +25,7 @@ import { errorReply, type WireHandler } from '../../src/doors/nats/wire.ts'
 import type { LedShard, NodeContext, OwnStatus } from '../../src/handlers/common/context.ts'
 import { LongPolls } from '../../src/handlers/common/long-polls.ts'
 import { OlderClients } from '../../src/handlers/common/older-clients.ts'
+import { ReportPacer } from '../../src/handlers/common/report-pacer.ts'
 import { TopicIds } from '../../src/handlers/common/topic-ids.ts'
 import { createDispatch } from '../../src/handlers/dispatch.ts'
 import { peerMethods } from '../../src/handlers/modules.ts'
@@ -78,6 +80,7 @@ export class FakeNode implements NodeContext {
   longPolls = new LongPolls()
   olderClients = new OlderClients()
   shares = new TimeShares({ monotonicMs: () => 0, nextTurn: (run) => this.after(0, run) })
+  reports = new ReportPacer({ monotonicMs: () => 0, nextTurn: (run) => this.after(0, run) })
   decoder = new BatchDecoder()
   diskMs = () => undefined
   secrets: NodeContext['secrets'] = {
@@ -135,7 +138,7 @@ export class FakeNode implements NodeContext {
   readonly health = this
   readonly replicas: NodeContext['replicas'] = {
     get: (shard) => this.partition(shard),
-    led: (done) => done(this.led),
+    led: () => waitFor((resume) => resume(this.led)),
   }
   readonly peers: MeshPeers<NodeContext> = new MeshPeers<NodeContext>({
     self: 'n1',

@@ -88,6 +88,29 @@ describe('idle partitions', () => {
     expect(received.calls).toHaveLength(0)
   })
 
+  test('outside a page of the list are reported only by their leaders, unless they have none', () => {
+    const { cluster, client, hosts } = resting(6)
+    const inspected = vi.spyOn(RaftHost.prototype, 'inspect').mock
+    const page = () => client.call('partitions', undefined, { limit: 2, after: 'orders/0' })
+    expect(page()).toMatchObject({
+      partitions: [{ partition: 1 }, { partition: 2 }],
+      total: 6,
+      leaderless: 0,
+      next: 'orders/2',
+    })
+    const shards = (inspected.contexts as RaftHost[]).map(({ shard }) => shard)
+    const partitions = shards.flatMap(({ topicId, partition }) => (topicId === 0 ? [] : partition))
+    expect(partitions.sort()).toEqual([1, 1, 1, 2, 2, 2])
+
+    // The followers of a frozen leader know it until they elect another.
+    cluster.node('n3').pause()
+    expect(page().leaderless).toBe(0)
+    cluster.node('n3').resume()
+    for (const host of hosts) if (host.shard.partition === 5) host.halt('for the test')
+    expect(page().leaderless).toBe(1)
+    cluster.defects.length = 0
+  })
+
   test('rest again after a write, which every replica has applied by then', () => {
     const { cluster, client, hosts, idleWork } = resting(1)
     const before = hosts[0]!.applied

@@ -20,8 +20,9 @@ export function* askNodes<Body, Reply>(
   context: Needs<'cluster' | 'peers'>,
   method: PeerMethod<Body, Reply, never>,
   body: Body,
+  among: readonly string[] = context.cluster.nodeIds(),
 ): Task<{ answers: ReadonlyMap<string, Reply>; older: ReadonlySet<string> }> {
-  const nodes = context.cluster.nodeIds().filter((node) => context.cluster.isUp(node))
+  const nodes = among.filter((node) => context.cluster.isUp(node))
   const answers = new Map<string, Reply>()
   const older = new Set<string>()
   for (const [at, outcome] of (yield* callEach(context, nodes, method, body)).entries()) {

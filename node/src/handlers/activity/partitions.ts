@@ -1,12 +1,13 @@
-// `partitions` lists the partitions with the role and progress of each replica, from one peer request to each node
+// `partitions` lists the partitions with the role and progress of each replica, as the nodes report them
 // (replica-rows.ts). It uses this node's copy of the metadata, so it also works without a quorum.
 
 import { validTopicName } from '@quorate/protocol'
-import type { PartitionSummary, ReplicaSummary, ReplyOf } from '@quorate/protocol/private'
+import type { PartitionSummary, ReplicaSummary } from '@quorate/protocol/private'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
+import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
-import type { Steps } from '../../text/steps.ts'
+import { mapInSteps, type Steps } from '../../text/steps.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { isMajorityUp } from '../common/metadata.ts'
 import { firstWithin, shownName } from '../common/page.ts'
@@ -15,6 +16,7 @@ import { membersOf } from '../topics/describe.ts'
 import { askNodes } from './ask-nodes.ts'
 import {
   knowsLeaderFlag,
+  type PartitionRange,
   type ReplicaRow,
   repairingFlag,
   replicaRowsMethod,
@@ -22,7 +24,6 @@ import {
 } from './replica-rows.ts'
 
 type Context = Needs<'cluster' | 'metadata' | 'peers' | 'shares'>
-type PartitionsPage = ReplyOf<'partitions'>
 
 interface Reports {
   /** The rows of each node that has answered, by `keyOf`. */
@@ -50,6 +51,13 @@ interface PartitionStanding {
   readonly leader: string | undefined
 }
 
+interface PartitionSurvey {
+  readonly summaries: PartitionSummary[]
+  leaderless: number
+  /** True if no leader has answered for some partition outside the page. Only its other replicas can then tell. */
+  hasDoubt: boolean
+}
+
 const defaultLimit = 1000
 /** The number of partitions between two points at which a page may pause. */
 const stepPartitions = 100
@@ -68,42 +76,74 @@ function* handlePartitions(
         .metadata()
         .topics()
         .filter((topic) => validTopicName(topic.name))
-  const { answers, older } = yield* askNodes(context, replicaRowsMethod, { topicId: named?.id })
-  const rows = new Map<string, ReadonlyMap<number, ReplicaRow>>()
-  function* steps(): Steps<PartitionsPage> {
-    for (const [node, own] of answers) {
-      yield
-      rows.set(node, byKey(own))
-    }
-    return yield* pageOf(context, { rows, older }, topics, isLeft, limit)
+  const wanted = { topics, ranges: rangesOf(topics, isLeft, limit) }
+  const { cluster, shares } = context
+  // Outside the page, it is usually enough to hear from the leaders.
+  const isBrief = named === undefined && cluster.level.has(sizeLevel)
+  const body = { topicId: named?.id, ...(isBrief && { page: wanted.ranges }) }
+  const { answers, older } = yield* askNodes(context, replicaRowsMethod, body)
+  let found = yield* shares.paced(request.caller, survey(context, answers, older, wanted))
+  if (isBrief && found.hasDoubt) {
+    const whole = yield* askNodes(context, replicaRowsMethod, {}, [...answers.keys()])
+    found = yield* shares.paced(request.caller, survey(context, whole.answers, older, wanted))
   }
-  return yield* context.shares.paced(request.caller, steps())
+  const partitions = firstWithin(found.summaries, limits.pageBytesMax, bytesAtMost)
+  const last = partitions.at(-1)
+  const end = topics.at(-1)
+  const isEnd = last?.topic === end?.name && last?.partition === end?.partitions.at(-1)?.partition
+  return {
+    partitions,
+    total: topics.reduce((sum, topic) => sum + topic.partitions.length, 0),
+    leaderless: found.leaderless,
+    ...(last && !isEnd && { next: `${last.topic}/${last.partition}` }),
+  }
 }
 
-/** Builds summaries only for the page, but visits every partition, to count those without a leader. */
-function* pageOf(
-  context: Context,
-  reports: Reports,
+/** Returns the first `limit` partitions that are left. */
+function rangesOf(
   topics: readonly TopicMetadata[],
   isLeft: (topic: string, partition: number) => boolean,
   limit: number,
-): Steps<PartitionsPage> {
-  const first: PartitionSummary[] = []
-  let [total, leaderless, left] = [0, 0, 0]
-  for (const topic of topics) {
-    for (const places of topic.partitions) {
-      if (total % stepPartitions === 0) yield
-      total += 1
-      const standing = standingOf(context, reports, topic.id, places)
-      if (standing.leader === undefined) leaderless += 1
-      if (!isLeft(topic.name, places.partition)) continue
-      left += 1
-      if (left <= limit) first.push(summaryOf(topic.name, places.partition, standing))
+): PartitionRange[] {
+  const ranges: PartitionRange[] = []
+  let room = limit
+  for (const { id, name, partitions } of topics) {
+    if (room === 0) break
+    const first = partitions.findIndex(({ partition }) => isLeft(name, partition))
+    if (first === -1) continue
+    const count = Math.min(room, partitions.length - first)
+    ranges.push([id, first, first + count - 1])
+    room -= count
+  }
+  return ranges
+}
+
+/** Builds summaries only for the ranges, but visits every partition, to count those without a leader. */
+function* survey(
+  context: Context,
+  answers: ReadonlyMap<string, readonly ReplicaRow[]>,
+  older: ReadonlySet<string>,
+  wanted: { readonly topics: readonly TopicMetadata[]; readonly ranges: readonly PartitionRange[] },
+): Steps<PartitionSurvey> {
+  const rows = new Map(
+    yield* mapInSteps([...answers], ([node, own]) => [node, byKey(own)] as const),
+  )
+  const ranges = new Map(wanted.ranges.map((range) => [range[0], range]))
+  const found: PartitionSurvey = { summaries: [], leaderless: 0, hasDoubt: false }
+  let visited = 0
+  for (const { id, name, partitions } of wanted.topics) {
+    const [, first = 0, last = -1] = ranges.get(id) ?? []
+    for (const places of partitions) {
+      if (visited++ % stepPartitions === 0) yield
+      const { partition } = places
+      const standing = standingOf(context, { rows, older }, id, places)
+      if (standing.leader === undefined) found.leaderless += 1
+      if (partition >= first && partition <= last)
+        found.summaries.push(summaryOf(name, partition, standing))
+      else if (standing.leading === undefined) found.hasDoubt = true
     }
   }
-  const partitions = firstWithin(first, limits.pageBytesMax, bytesAtMost)
-  const last = partitions.length < left ? partitions.at(-1) : undefined
-  return { partitions, total, leaderless, ...(last && { next: `${last.topic}/${last.partition}` }) }
+  return found
 }
 
 /** Parses the paging token, and returns a test of whether a partition comes after it. */

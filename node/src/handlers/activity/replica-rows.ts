@@ -1,11 +1,14 @@
 // Reports the role of every partition replica on one node, and what its leaders know about their followers. The rows
 // are lists instead of objects, so that the answer for all partitions of the largest cluster fits in one message.
 
-import { type ReplicaSummary, s } from '@quorate/protocol/private'
+import { type ReplicaSummary, s, type ValueOf } from '@quorate/protocol/private'
 import type { RaftInspection } from '@quorate/raft'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ReplicaMeter } from '../../partition/activity/replica-meter.ts'
+import type { ShardId } from '../../storage/log/log-entry.ts'
+import { mapInSteps, type Steps } from '../../text/steps.ts'
 import type { Needs } from '../common/context.ts'
+import { servedInSteps } from '../common/peer-calls.ts'
 import { liveTimeoutMs } from './ask-nodes.ts'
 
 /** The roles by their number in a row. Other nodes depend on this order. */
@@ -39,20 +42,47 @@ const rowSchema = s.satisfying(
   'a replica row',
 )
 
-export const replicaRowsMethod: PeerMethod<
-  { readonly topicId?: number | undefined },
-  readonly ReplicaRow[],
-  Needs<'history'>
-> = {
+const requestSchema = s.inline({
+  topicId: s.optionalOrUndefined(s.integer),
+  /**
+   * The partitions of one page, as ranges of topic id, first partition and last partition. For any other partition, only
+   * its leader then reports a row, without progress. Older nodes ignore the field.
+   */
+  page: s.optionalOrUndefined(s.list(s.tuple(s.integer, s.integer, s.integer))),
+})
+type RowsRequest = ValueOf<typeof requestSchema>
+export type PartitionRange = NonNullable<RowsRequest['page']>[number]
+type Context = Needs<'host' | 'history' | 'held' | 'reports'>
+
+export const replicaRowsMethod: PeerMethod<RowsRequest, readonly ReplicaRow[], Context> = {
   name: 'replica-rows',
-  request: s.inline({ topicId: s.optionalOrUndefined(s.integer) }),
+  request: requestSchema,
   reply: s.list(rowSchema),
   timeoutMs: liveTimeoutMs,
-  serve: ({ history }, { topicId }, done) => {
-    const all = [...history.meters()]
-    const meters = topicId === undefined ? all : all.filter((at) => at.shard.topicId === topicId)
-    done({ value: meters.map(rowOf) })
-  },
+  serve: servedInSteps(rowsHere),
+}
+
+function* rowsHere(
+  { history, held }: Context,
+  { topicId, page }: RowsRequest,
+): Steps<ReplicaRow[]> {
+  const all = topicId === undefined ? [...history.meters()] : history.metersOf(topicId)
+  if (page === undefined) return yield* mapInSteps(all, rowOf)
+  const ranges = new Map(page.map((range) => [range[0], range]))
+  const isInPage = ({ topicId: id, partition }: ShardId): boolean => {
+    const range = ranges.get(id)
+    return range !== undefined && partition >= range[1] && partition <= range[2]
+  }
+  const rows = yield* mapInSteps(
+    all.filter(({ shard }) => isInPage(shard)),
+    rowOf,
+  )
+  const leader = rowRoles.indexOf('leader')
+  for (const { leadership } of held.led.values()) {
+    const { shard, term } = leadership.host
+    if (!isInPage(shard)) rows.push([shard.topicId, shard.partition, leader, term, knowsLeaderFlag])
+  }
+  return rows
 }
 
 function rowOf({ shard, replica }: ReplicaMeter): ReplicaRow {

@@ -10,13 +10,17 @@ import { intervalsOf, stepMs } from '../../observe/time-series.ts'
 import type { ReplicaMeter } from '../../partition/activity/replica-meter.ts'
 import { delays } from '../../partition/parts/delays.ts'
 import { startOffsetOf } from '../../partition/replica-description.ts'
+import { mapInSteps } from '../../text/steps.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { firstToAsk, firstWithin } from '../common/page.ts'
+import { servedInSteps } from '../common/peer-calls.ts'
 import { seesTopic } from '../common/visibility.ts'
 import { askNodes, lastSampledStep, liveTimeoutMs } from './ask-nodes.ts'
 import { MergedHistory, rounded, sectionKeys, sectionsSchema } from './merge.ts'
 
-type Context = Needs<'guard' | 'cluster' | 'metadata' | 'peers' | 'held' | 'history'>
+type Context = Needs<
+  'guard' | 'cluster' | 'metadata' | 'peers' | 'held' | 'history' | 'host' | 'shares' | 'reports'
+>
 
 /** The number of steps over which the current rate is averaged. */
 const rateSteps = 3
@@ -42,15 +46,17 @@ const usageMethod: PeerMethod<ValueOf<typeof wantedSchema>, Answer, Context> = {
   request: wantedSchema,
   reply: answerSchema,
   timeoutMs: liveTimeoutMs,
-  serve: ({ history }, { topicIds, lastStep }, done) => {
+  serve: servedInSteps(function* ({ history }, { topicIds, lastStep }) {
     const intervals = intervalsOf(lastStep + 1 - rateSteps, lastStep)
-    const meters = groupBy(history.meters(), ({ shard }) => shard.topicId)
-    const topics = topicIds.map((topicId) => ({
+    const wanted = new Set(topicIds)
+    const own = [...history.meters()].filter(({ shard }) => wanted.has(shard.topicId))
+    const meters = groupBy(own, ({ shard }) => shard.topicId)
+    const topics = yield* mapInSteps(topicIds, (topicId) => ({
       replicas: meters.get(topicId)?.flatMap(replicaUsage) ?? [],
       sections: history.ofTopic(topicId, intervals),
     }))
-    done({ value: { measured: history.measuredIn(intervals), topics } })
-  },
+    return { measured: history.measuredIn(intervals), topics }
+  }),
 }
 
 function replicaUsage({ shard, replica }: ReplicaMeter): ReplicaUsage | [] {
@@ -77,13 +83,12 @@ function* handleUsage(context: Context, request: ApiRequest<'usage'>): ReplyTask
   const wanted = { topicIds: asked.map(({ id }) => id), lastStep: lastSampledStep(context) }
   const { answers: byNode } = yield* askNodes(context, usageMethod, wanted)
   const answers = [...byNode.values()]
-  const topics = firstWithin(
-    asked.map((topic, at) => ({
-      topic: topic.name,
-      ...sizeOf(topic, answers, at),
-      ...ratesOf(topic, answers, at),
-    })),
-  )
+  const usages = mapInSteps(asked, (topic, at) => ({
+    topic: topic.name,
+    ...sizeOf(topic, answers, at),
+    ...ratesOf(topic, answers, at),
+  }))
+  const topics = firstWithin(yield* context.shares.paced(request.caller, usages))
   return { topics, ...(topics.length < left.length && { next: topics.at(-1)!.topic }) }
 }
 

@@ -33,7 +33,15 @@ import { afterElections } from './elections.ts'
 import { gatherShards, type ShardsAnswer } from './shards.ts'
 
 type Context = Needs<
-  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'replicas' | 'givenUp'
+  | 'guard'
+  | 'host'
+  | 'cluster'
+  | 'metadata'
+  | 'metadataLog'
+  | 'peers'
+  | 'replicas'
+  | 'reports'
+  | 'givenUp'
 >
 
 function* handleNodeAdd(context: Context, request: ApiRequest<'node-add'>): ReplyTask<'node-add'> {

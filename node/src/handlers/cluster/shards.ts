@@ -13,10 +13,11 @@ import {
   withoutNodesDown,
 } from '../../replication/shard-health.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
-import type { Needs } from '../common/context.ts'
-import { callUnlessSilent } from '../common/peer-calls.ts'
+import type { Steps } from '../../text/steps.ts'
+import type { LedShard, Needs } from '../common/context.ts'
+import { callUnlessSilent, servedBy } from '../common/peer-calls.ts'
 
-type Context = Needs<'cluster' | 'peers' | 'replicas'>
+type Context = Needs<'host' | 'cluster' | 'peers' | 'replicas' | 'reports'>
 
 const keys = s.list(s.text)
 const answerSchema = s.inline({
@@ -36,32 +37,32 @@ export type ShardsAnswer = ValueOf<typeof answerSchema>
  * Reports the health of the shards that this node leads. `stopped` has the ids of the nodes that an operator wants
  * to stop.
  */
-function shardsHere(
-  context: Context,
+function* shardsHere(
+  { cluster }: Context,
+  found: readonly LedShard[],
   stopped: readonly string[],
-  done: (answer: ShardsAnswer) => void,
-): void {
-  context.replicas.led((found) => {
-    const shards = found.map(({ shard, health }) => ({
-      shard,
-      health: withoutNodesDown(health, (node) => context.cluster.isUp(node)),
-    }))
-    const missing = shards.filter(({ health }) => missingNodes(health).length > 0)
-    done({
-      led: shards.map(({ shard }) => shardKey(shard)),
-      missing: missing.slice(0, limits.listedGroupsMax).map(({ shard, health }) => ({
-        key: shardKey(shard),
-        voters: health.voters.length,
-        nodes: missingNodes(health),
-      })),
-      missingCount: missing.length,
-      critical: shards
-        .filter(({ health }) => stopped.some((node) => hasVoter(health, node)))
-        .filter(({ health }) => losesQuorum(health, ...stopped))
-        .map(({ shard }) => shardKey(shard)),
-      ...(shards.some(({ health }) => isProbing(health)) && { hasNewLeader: true }),
-    })
-  })
+): Steps<ShardsAnswer> {
+  const [led, critical]: [string[], string[]] = [[], []]
+  const missing: ShardsAnswer['missing'][number][] = []
+  let hasNewLeader = false
+  for (const { shard, health: reported } of found) {
+    const key = shardKey(shard)
+    const health = withoutNodesDown(reported, (node) => cluster.isUp(node))
+    const nodes = missingNodes(health)
+    led.push(key)
+    if (nodes.length > 0) missing.push({ key, voters: health.voters.length, nodes })
+    if (stopped.some((node) => hasVoter(health, node)) && losesQuorum(health, ...stopped))
+      critical.push(key)
+    hasNewLeader ||= isProbing(health)
+    yield
+  }
+  return {
+    led,
+    missing: missing.slice(0, limits.listedGroupsMax),
+    missingCount: missing.length,
+    critical,
+    ...(hasNewLeader && { hasNewLeader }),
+  }
 }
 
 const requestSchema = s.inline({
@@ -75,8 +76,10 @@ export const shardsMethod: PeerMethod<ValueOf<typeof requestSchema>, ShardsAnswe
   name: 'groups',
   request: requestSchema,
   reply: answerSchema,
-  serve: (context, { without, others = [] }, done) =>
-    shardsHere(context, [without, ...others], (value) => done({ value })),
+  serve: servedBy(function* (context, { without, others = [] }) {
+    const led = yield* context.replicas.led()
+    return yield* context.reports.paced(shardsHere(context, led, [without, ...others]))
+  }),
 }
 
 /** Asks every node about the shards that it leads, and combines the answers. Nodes that do not answer are ignored. */

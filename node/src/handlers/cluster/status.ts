@@ -12,10 +12,11 @@ import { reducedTopics } from '../../metadata/reduced-topics.ts'
 import { wantedReplicas } from '../../metadata/state.ts'
 import { zoneRisks } from '../../metadata/zone-risks.ts'
 import { isInFlight } from '../../replication/places.ts'
+import type { Steps } from '../../text/steps.ts'
 import { handlerModule, type Needs, type OwnStatus, type ReplyTask } from '../common/context.ts'
 import { fillingLimits } from '../common/filling-limits.ts'
 import { applyChange, catchUpMethod } from '../common/metadata.ts'
-import { callAll, callUnlessSilent } from '../common/peer-calls.ts'
+import { callAll, callUnlessSilent, servedInSteps } from '../common/peer-calls.ts'
 import { afterElections } from './elections.ts'
 import { shardName } from './membership.ts'
 import { gatherShards, type ShardsAnswer, shardsMethod } from './shards.ts'
@@ -31,6 +32,7 @@ type Context = Needs<
   | 'degrading'
   | 'guard'
   | 'usage'
+  | 'reports'
 >
 
 /** Returns a node's own status. The reply is only loosely validated, because older versions leave fields out. */
@@ -39,11 +41,12 @@ const statusMethod: PeerMethod<object, OwnStatus, Context> = {
   request: s.inline({}),
   // The other fields differ between versions, and are passed to the client unchecked.
   reply: s.verbatim<OwnStatus>(s.inline({ node: s.text }) as JsonSchema),
-  serve: (context, _body, done) => done({ value: ownStatus(context) }),
+  serve: servedInSteps(ownStatus),
 }
 
-function ownStatus(context: Context): OwnStatus {
+function* ownStatus(context: Context): Steps<OwnStatus> {
   const filling = fillingLimits(context, context.usage.filling())
+  yield
   return { ...context.health.status(), ...(filling.length > 0 && { fillingLimits: filling }) }
 }
 

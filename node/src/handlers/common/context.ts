@@ -38,6 +38,7 @@ import type { Members, PublicPlan } from '../../storage/folder/plan.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { LongPolls } from './long-polls.ts'
 import type { OlderClients } from './older-clients.ts'
+import type { ReportPacer } from './report-pacer.ts'
 import type { TopicIds } from './topic-ids.ts'
 
 export interface NodeContext {
@@ -48,6 +49,8 @@ export interface NodeContext {
   readonly guard: Guard
   /** Spreads work that could take long over several turns of the event loop. */
   readonly shares: TimeShares
+  /** Does the same for this node's part of a report, whichever node has asked for it. */
+  readonly reports: ReportPacer
   readonly access: { report(): AccessReport }
   /** Returns this node's copy of the cluster metadata, which may lag behind the metadata leader. */
   metadata(): MetadataMachine
@@ -152,8 +155,8 @@ export interface LedShard {
 interface LocalReplicas {
   /** Returns the replica of the partition on this node, if there is one. */
   get(shard: ShardId): ActorRef<PartitionMessage> | undefined
-  /** Reports the health of the shards that this node leads. `done` is called once, in a later event-loop turn. */
-  led(done: (shards: readonly LedShard[]) => void): void
+  /** Returns the health of the shards that this node leads, including the metadata log. */
+  led(): Task<readonly LedShard[]>
 }
 
 /** What a node reports when users change, or before the cluster is locked. */

@@ -2,18 +2,15 @@
 
 import { QuorateError, type Verb } from '@quorate/protocol'
 import type { ReplyOf } from '@quorate/protocol/private'
-import type { Payer } from '../../access/time-shares.ts'
 import type { PeerInvocation, PeerMethod, PeerOutcome } from '../../api/peers.ts'
 import type { CallResult } from '../../api/request.ts'
 import { all, runTask, type Task, type TaskScope, waitFor, waitInShare } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { invariant } from '../../observe/invariants.ts'
+import type { Steps } from '../../text/steps.ts'
 import type { Needs } from './context.ts'
 
 type Method<Body, Reply> = PeerMethod<Body, Reply, never>
-
-/** The account for the time that this node spends on its part of reports. A peer request does not say who has asked. */
-export const peerReports: Payer = { login: undefined, door: 'mesh', peer: 'reports' }
 
 /** Calls a method on a node, which may be this one. */
 export function callPeer<Body, Reply>(
@@ -92,6 +89,13 @@ export function servedBy<Body, Reply, Context extends Needs<'host'>>(
     const scope = { host: context.host, failed }
     runTask(scope, caught(scope, task(context, body)), done)
   }
+}
+
+/** Works like `servedBy` for a computation that visits many replicas, and must not block the event loop. */
+export function servedInSteps<Body, Reply, Context extends Needs<'host' | 'reports'>>(
+  steps: (context: Context, body: Body) => Steps<Reply>,
+): PeerMethod<Body, Reply, Context>['serve'] {
+  return servedBy((context, body) => context.reports.paced(steps(context, body)))
 }
 
 function* caught<Reply>(scope: TaskScope, task: Task<Reply>): Task<CallResult<Reply>> {

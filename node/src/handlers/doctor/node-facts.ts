@@ -26,6 +26,7 @@ import type { LeaderContext } from '../../partition/leader/leader-service.ts'
 import { delays } from '../../partition/parts/delays.ts'
 import { holds } from '../../partition/parts/holds.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
+import type { Steps } from '../../text/steps.ts'
 import { fewAtOnce } from '../common/concurrency.ts'
 import type { Needs } from '../common/context.ts'
 import { fillingLimits, largestTopics } from '../common/filling-limits.ts'
@@ -48,6 +49,7 @@ type Context = Needs<
   | 'kafka'
   | 'usage'
   | 'fullDisks'
+  | 'reports'
 >
 
 const subjectSchema = s.inline({ topicId: s.integer, groupId: s.optionalOrUndefined(s.integer) })
@@ -113,6 +115,8 @@ const answerSchema = s.inline({
   facts: s.refined(s.list(factsSchema), { minItems: 1 }),
 })
 
+type Subject = ValueOf<typeof subjectSchema>
+type TopicFacts = ReturnType<typeof ofTopic> & Pick<FactsHere, 'ahead'>
 export type FactsHere = ValueOf<typeof factsSchema>
 export type NodeFacts = ValueOf<typeof answerSchema>
 
@@ -121,21 +125,9 @@ export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, C
   request: requestSchema,
   reply: answerSchema,
   serve: servedBy(function* (context, { subjects, isBrief = false }) {
+    const { topics, usages } = yield* context.reports.paced(ofTopics(context, subjects))
     const lanes = subjects.map(({ groupId = 0 }) => lanesOf(context, groupId))
     const states = yield* readStates(lanes.flat(), true)
-    const leaders = [...context.held.led.values()].map(({ leadership }) => leadership)
-    const byTopic = groupBy(leaders, ({ host }) => host.shard.topicId)
-    const nowMs = context.host.monotonicMs()
-    const topicIds = [...new Set(subjects.map(({ topicId }) => topicId))]
-    const topics = new Map(
-      topicIds.map((id) => {
-        const own = byTopic.get(id) ?? []
-        return [id, { ...ofTopic(own, nowMs), ahead: aheadOf(context, id, own) }]
-      }),
-    )
-    const queueIds = subjects.flatMap(({ groupId = 0 }) => queueIdOf(context, groupId) ?? [])
-    const filling = context.usage.filling(new Set([...topicIds, ...queueIds]))
-    const usages = groupBy(filling, ({ topicId = 0 }) => topicId)
     const pooledRates = new Map<string, number>()
     const facts = subjects.map(
       ({ topicId, groupId = 0 }, at): FactsHere => ({
@@ -162,6 +154,26 @@ export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, C
       facts: firstWithin(facts),
     }
   }),
+}
+
+/** Collects the facts of the subjects' topics, and the limits that are nearly full. Both are by topic id. */
+function* ofTopics(
+  context: Context,
+  subjects: readonly Subject[],
+): Steps<{ topics: Map<number, TopicFacts>; usages: ReadonlyMap<number, readonly LimitUsage[]> }> {
+  const topicIds = new Set(subjects.map(({ topicId }) => topicId))
+  const queueIds = subjects.flatMap(({ groupId = 0 }) => queueIdOf(context, groupId) ?? [])
+  const filling = context.usage.filling(new Set([...topicIds, ...queueIds]))
+  yield
+  const leaders = [...context.held.led.values()].map(({ leadership }) => leadership)
+  const byTopic = groupBy(leaders, ({ host }) => host.shard.topicId)
+  const nowMs = context.host.monotonicMs()
+  const topics = new Map<number, TopicFacts>()
+  for (const id of topicIds) {
+    const own = byTopic.get(id) ?? []
+    topics.set(id, { ...ofTopic(own, nowMs), ahead: aheadOf(context, id, own) })
+  }
+  return { topics, usages: groupBy(filling, ({ topicId = 0 }) => topicId) }
 }
 
 /** Returns the topic id of a group's dead-letter queue, if it has one. */

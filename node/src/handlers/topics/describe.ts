@@ -14,7 +14,7 @@ import { mapInSteps } from '../../text/steps.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { leaderHint, nodeAddresses } from '../common/leaders.ts'
 import { catchUp } from '../common/metadata.ts'
-import { callUnlessSilent, peerReports, servedBy } from '../common/peer-calls.ts'
+import { callUnlessSilent, servedBy } from '../common/peer-calls.ts'
 import { countsField, resolveTopic } from '../common/topic-lookup.ts'
 import { summaryOf } from './options.ts'
 
@@ -28,7 +28,7 @@ type Context = Needs<
   | 'replicas'
   | 'olderClients'
   | 'history'
-  | 'shares'
+  | 'reports'
 >
 
 function* handleDescribe(context: Context, request: ApiRequest<'describe'>): ReplyTask<'describe'> {
@@ -65,7 +65,7 @@ const describeMethod: PeerMethod<
     const meters = context.history.metersOf(topicId)
     const running = meters.filter(({ shard }) => unread.delete(shard.partition))
     const steps = mapInSteps(running, ({ replica }): ReplicaReport => replica.describe())
-    const read = yield* context.shares.paced(peerReports, steps)
+    const read = yield* context.reports.paced(steps)
     // An actor that is about to start or restart has no meter yet, and answers once it runs.
     const asked = Array.from(unread, (partition) =>
       waitFor<ReplicaReport | undefined>((respond) => {

@@ -1,0 +1,47 @@
+// The pacing of a node's part of reports, with a clock that only their steps advance.
+import { expect, test } from 'vitest'
+import { turnMs } from '../../src/access/time-shares.ts'
+import { runTask } from '../../src/api/task.ts'
+import { pacedReportsMax, ReportPacer } from '../../src/handlers/common/report-pacer.ts'
+import { mapInSteps } from '../../src/text/steps.ts'
+
+function rig() {
+  const turns: (() => void)[] = []
+  const state = { nowMs: 0, ended: 0 }
+  const host = { monotonicMs: () => state.nowMs, nextTurn: (run: () => void) => turns.push(run) }
+  const pacer = new ReportPacer(host)
+  /** Starts a report whose steps take a millisecond each. */
+  const start = (steps: number): void => {
+    const work = mapInSteps(Array(steps).fill(0), () => state.nowMs++)
+    const scope = { host: { ...host, after: () => {} }, failed: expect.unreachable as () => void }
+    runTask(scope, pacer.paced(work), () => state.ended++)
+  }
+  /** Runs turns until no work is left, and returns the duration of the longest. */
+  const drain = (): number => {
+    let longestMs = 0
+    for (let turn = turns.shift(); turn !== undefined; turn = turns.shift()) {
+      const fromMs = state.nowMs
+      turn()
+      longestMs = Math.max(longestMs, state.nowMs - fromMs)
+    }
+    return longestMs
+  }
+  return { state, start, drain }
+}
+
+test('reports that arrive together share the time of one turn', () => {
+  const { state, start, drain } = rig()
+  for (let count = 0; count < 5; count += 1) start(100)
+  expect(state.nowMs).toBe(turnMs)
+  expect(drain()).toBe(turnMs)
+  expect(state).toEqual({ nowMs: 500, ended: 5 })
+})
+
+test('a report is answered at once while too many wait, and is paced again afterwards', () => {
+  const { state, start, drain } = rig()
+  for (let count = 0; count <= pacedReportsMax; count += 1) start(20)
+  expect(state.ended).toBe(1)
+  drain()
+  start(20)
+  expect(state.ended).toBe(pacedReportsMax + 1)
+})
