@@ -1,11 +1,13 @@
 // The three tiers of tests. A test file below `<package>/test/long/` belongs to the long tier
 // (`npm run test:long`), and one below `<package>/test/full/` to the full tier (`npm run test:full`).
 // Every other test file below `<package>/test/` belongs to the quick tier (`npm test`). Within a tier,
-// the projects differ only in how their files are run.
+// the projects differ only in how their files are run. A file of the full tier can leave some of its
+// cases to the long tier, which then runs that file too (scripts/testing/tier.ts).
 import { availableParallelism } from 'node:os'
-import { resolve } from 'node:path'
+import { matchesGlob, resolve } from 'node:path'
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
 import { simulatorFlags } from './laboratory/src/self-test/runs/simulator-flags.ts'
+import { filesOfBothTiers } from './scripts/testing/both-tiers.ts'
 import { commandBundle } from './scripts/testing/bundle-command.ts'
 import { SkipReporter } from './scripts/testing/skip-reporter.ts'
 import { SlowFirst } from './scripts/testing/slow-first.ts'
@@ -15,6 +17,8 @@ type ProjectOptions = NonNullable<TestProjectInlineConfiguration['test']>
 const cores = availableParallelism()
 
 const long = '*/test/long/**'
+const longSimulations = '*/test/long/simulations/**'
+const longProcess = '*/test/long/process/**'
 const full = '*/test/full/**'
 const fullPlans = '*/test/full/plans/**'
 const fullProcess = '*/test/full/process/**'
@@ -69,6 +73,13 @@ const inSharedWorkers: ProjectOptions = {
  */
 const withBackgroundPlans: ProjectOptions = { ...realProcesses, maxWorkers: cores + 1 }
 
+/** The `quorate` command runs from a bundle, which loads faster than the sources. */
+const withBundledCommand: ProjectOptions = {
+  ...inSharedWorkers,
+  globalSetup: 'scripts/testing/bundle-command.ts',
+  env: { CHECKOUT_BUNDLE: commandBundle },
+}
+
 /** For tests with a tight bound on real time, which a busy neighbour could otherwise make fail. */
 const alone: ProjectOptions = { ...realProcesses, maxWorkers: 1, sequence: { groupOrder: 2 } }
 
@@ -78,6 +89,23 @@ function project(
   test: ProjectOptions,
 ): TestProjectInlineConfiguration {
   return { extends: true, test: { name, include: [`${folder}/*.test.ts`], ...test } }
+}
+
+const inBothTiers = filesOfBothTiers(import.meta.dirname)
+
+/** Returns a project of the long tier. It runs its own folder, and the remaining cases of the files in `fullFolders`. */
+function longProject(
+  name: string,
+  folder: string,
+  fullFolders: readonly string[],
+  test: ProjectOptions,
+): TestProjectInlineConfiguration {
+  const shared = inBothTiers.filter((file) => fullFolders.some((each) => matchesGlob(file, each)))
+  return project(name, folder, {
+    ...test,
+    include: [`${folder}/*.test.ts`, ...shared],
+    env: { ...test.env, TEST_TIER: 'long' },
+  })
 }
 
 export default defineConfig({
@@ -106,14 +134,22 @@ export default defineConfig({
       project('quick:process', quickProcess, { ...realProcesses, sequence: { groupOrder: 0 } }),
       project('full', full, { ...sharedWorkers, exclude: [fullPlans, fullProcess, fullAlone] }),
       project('full:plans', fullPlans, withBackgroundPlans),
-      project('full:process', fullProcess, {
-        ...withBackgroundPlans,
-        ...inSharedWorkers,
-        globalSetup: 'scripts/testing/bundle-command.ts',
-        env: { CHECKOUT_BUNDLE: commandBundle },
-      }),
+      project('full:process', fullProcess, { ...withBackgroundPlans, ...withBundledCommand }),
       project('full:alone', fullAlone, { ...alone, ...inSharedWorkers }),
-      project('long', long, { ...alone, ...inSharedWorkers, testTimeout: 3_600_000 }),
+      longProject('long:simulations', longSimulations, [full], {
+        ...sharedWorkers,
+        exclude: [fullPlans, fullProcess, fullAlone],
+      }),
+      longProject('long:process', longProcess, [fullPlans, fullProcess], {
+        ...withBackgroundPlans,
+        ...withBundledCommand,
+      }),
+      longProject('long', long, [fullAlone], {
+        ...alone,
+        ...inSharedWorkers,
+        exclude: [longSimulations, longProcess],
+        testTimeout: 3_600_000,
+      }),
     ],
   },
 })

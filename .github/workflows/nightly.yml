@@ -97,7 +97,7 @@ jobs:
 
   long:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@v5
         with:
@@ -113,8 +113,23 @@ jobs:
       - run: npm ci
       - run: sudo .ci/install packages
       - run: .ci/install kafka
+      - run: .ci/install nats
+      - run: .ci/install runtimes
+      - run: .ci/install generators
+      - run: .ci/install helm
+      - run: .ci/install site
+      - run: .ci/install frameworks
       # The tests create cgroups and network namespaces, which needs root.
-      - run: sudo env "PATH=$PATH" CI=true npm run test:long
+      - name: Run the long tier as root
+        run: |
+          sudo git config --system --add safe.directory '*'
+          sudo env "PATH=$PATH" CI=true npm run test:long
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failing-plans-long
+          path: failing-plan-*.json
+          if-no-files-found: ignore
 
   kafka-suites:
     runs-on: ubuntu-24.04

@@ -47,15 +47,11 @@ jobs:
             .ci/install
             cluster-tests/stock-clients/go/go.sum
       - run: .ci/install nats
-      - run: .ci/install runtimes
       - run: .ci/install pglite
       - run: sudo .ci/install prometheus
       - run: sudo .ci/install packages
       - run: .ci/install schemathesis
-      - run: .ci/install generators
       - run: .ci/install helm
-      - run: .ci/install site
-      - run: .ci/install frameworks
       - run: npm ci
       - run: .ci/install kafka
       - run: .ci/install ruff

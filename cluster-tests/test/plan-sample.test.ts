@@ -1,5 +1,5 @@
 // Runs one random fault plan of every kind, each with a network partition. `runPlan` checks order, no
-// loss and exactly-once results, and reports what broke them. full/plans/plans.test.ts runs hundreds.
+// loss and exactly-once results, and reports what broke them. full/plans/plans.test.ts runs many more.
 import { type FaultName, type PlanKind, planKinds, planOfSeed, runPlan } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 

@@ -217,7 +217,15 @@ describe('rules', () => {
     [
       'a promise that no test holds',
       { 'docs/guarantees.md': '# G\n\n## Order first\n\n1. **A.**\n2. **B.**\n3. **C.**\n' },
-      "docs/guarantees.md:7 error [promise] no test says 'Guarantee 3'",
+      "docs/guarantees.md:7 error [promise] no test that CI runs says 'Guarantee 3'",
+    ],
+    [
+      'a promise that only a test of the long tier holds',
+      {
+        'docs/guarantees.md': '# G\n\n## Order first\n\n1. **A.**\n2. **B.**\n3. **C.**\n',
+        'client/test/long/b.test.ts': "import 'vitest'\n// Guarantee 3.\n",
+      },
+      "docs/guarantees.md:7 error [promise] no test that CI runs says 'Guarantee 3'",
     ],
     [
       'a test that holds a promise nobody gives',

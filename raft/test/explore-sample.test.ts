@@ -1,4 +1,4 @@
-// Runs the smallest exhaustive exploration of log repair. full/explore.test.ts runs all of them.
+// Runs the smallest exhaustive exploration of log repair. long/simulations/explore.test.ts runs all of them.
 import { test } from 'vitest'
 import { bounds } from './explore/bounds.ts'
 import { expectSafe } from './explore/expect-safe.ts'

@@ -1,6 +1,7 @@
-// Bundles the `quorate` command for the tests in test/full/process, which start it thousands of times. Loading a node's
-// 800 source files takes almost twice as long as loading the bundle. The variable `CHECKOUT_BUNDLE` tells
-// resolve-sources.ts where the bundle is. All other tests, and the benchmarks, run the sources or the built package.
+// Bundles the `quorate` command for the tests in test/full/process and test/long/process, which start it thousands of
+// times. Loading a node's 800 source files takes almost twice as long as loading the bundle. The variable
+// `CHECKOUT_BUNDLE` tells resolve-sources.ts where the bundle is. All other tests, and the benchmarks, run the sources
+// or the built package.
 import { rmSync } from 'node:fs'
 import { dirname, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'

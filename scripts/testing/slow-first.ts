@@ -12,27 +12,22 @@ const slowFiles: readonly string[] = [
 
   'quorate/test/full/install.test.ts',
   'cluster-tests/test/full/mutants.test.ts',
-  'cluster-tests/test/full/determinism-processes.test.ts',
   'cluster-tests/test/full/regressions.test.ts',
-  'raft/test/full/explore.test.ts',
+  'cluster-tests/test/full/determinism-processes.test.ts',
   'raft/test/full/mutants.test.ts',
-  'quorate/test/full/example.test.ts',
-  'laboratory/test/full/lost-acks.test.ts',
   'cluster-tests/test/full/limits.test.ts',
 
   // This file must start before the tests with real processes, because it runs beside them.
   'cluster-tests/test/full/plans/plans.test.ts',
+  'cluster-tests/test/full/process/released-data.test.ts',
   'cluster-tests/test/full/process/console.test.ts',
   'cluster-tests/test/full/process/securing.test.ts',
-  'cluster-tests/test/full/process/fabric-chaos.test.ts',
-  'cluster-tests/test/full/process/backups-page.test.ts',
   'cluster-tests/test/full/process/damage.test.ts',
   'cluster-tests/test/full/process/power-cut.test.ts',
-  'cluster-tests/test/full/process/shop.test.ts',
-  'cluster-tests/test/full/process/frameworks.test.ts',
   'cluster-tests/test/full/process/kafka-clients.test.ts',
-  'cluster-tests/test/full/process/site.test.ts',
   'cluster-tests/test/full/process/python-client.test.ts',
+  'cluster-tests/test/full/process/released-upgrade.test.ts',
+  'cluster-tests/test/full/process/backlog.test.ts',
 ]
 
 export class SlowFirst extends BaseSequencer {

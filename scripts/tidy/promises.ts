@@ -1,6 +1,7 @@
 // Checks that numbered promises in the pages are cited by tests. A promise is a list item that
 // begins in bold: `7. **What holds.**`. The test or history checker that verifies it says
-// `Guarantee 7.` (or `Guarantees 7, 9 and 12.`) in a comment or a title.
+// `Guarantee 7.` (or `Guarantees 7, 9 and 12.`) in a comment or a title. A test of the long tier is not
+// enough, because CI does not run it.
 import { type Finding, finding } from './finding.ts'
 import { lineOf } from './mask.ts'
 import type { Repository, SourceFile } from './repository.ts'
@@ -46,7 +47,7 @@ function checkPage(
   const held = new Set<number>()
   for (const holder of holders) {
     for (const { number, line } of numbersIn(holder, word)) {
-      held.add(number)
+      if (!holder.path.includes('/test/long/')) held.add(number)
       if (lines.some((promise) => promise.number === number)) continue
       const problem = `${path} has no ${word.toLowerCase()} ${number}`
       found.push(finding('promise', holder.path, problem, line))
@@ -54,7 +55,7 @@ function checkPage(
   }
   for (const { number, line } of lines) {
     if (held.has(number)) continue
-    found.push(finding('promise', path, `no test says '${word} ${number}'`, line))
+    found.push(finding('promise', path, `no test that CI runs says '${word} ${number}'`, line))
   }
   return found
 }

@@ -18,6 +18,11 @@ export const releases: readonly Release[] = [
   { version: '0.4.0', commit: '0d6a9710', level: 7 },
 ]
 
+/** Returns whether this is the newest release. The slowest tests leave the older ones to the long tier. */
+export function isNewest({ commit }: Release): boolean {
+  return commit === releases.at(-1)?.commit
+}
+
 /** The feature level that introduced each feature. Released levels never change their meaning. */
 export const levelOf = {
   records: 1,

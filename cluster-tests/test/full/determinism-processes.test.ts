@@ -4,10 +4,11 @@ import { fileURLToPath } from 'node:url'
 import { simulatorFlags } from '@quorate/laboratory/self-test/runs/simulator-flags'
 import { type PlanKind, planKinds } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
+import { isLongTier } from '../../../scripts/testing/tier.ts'
 import type { DeterminismAnswer } from '../../src/determinism/determinism-main.ts'
 
 const program = fileURLToPath(new URL('../../src/determinism/determinism-main.ts', import.meta.url))
-/** This seed draws light workloads, and entropy.test.ts finds its planted leaks with it. */
+/** This seed draws light workloads, and long/simulations/entropy.test.ts finds its planted leaks with it. */
 const usualSeed = 9
 const seeds: Readonly<Partial<Record<PlanKind, number>>> = {
   // This plan sends 3,600 records, so that it reaches more of the storage code.
@@ -19,6 +20,10 @@ const seeds: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-backup': 3,
   'sim-kafka': 6,
 }
+/** The full tier runs four kinds that use many features. */
+const kinds: readonly PlanKind[] = isLongTier
+  ? planKinds
+  : ['sim-combined', 'sim-timers', 'sim-kafka', 'sim-streams']
 const limitMs = 240_000
 
 interface Surroundings {
@@ -29,7 +34,7 @@ interface Surroundings {
 }
 
 function runIn({ workers, order, folder, variables }: Surroundings): Promise<DeterminismAnswer> {
-  const runs = planKinds.map((kind) => `${kind}:${seeds[kind] ?? usualSeed}`)
+  const runs = kinds.map((kind) => `${kind}:${seeds[kind] ?? usualSeed}`)
   const commandLine = [...simulatorFlags, program, String(workers), order, ...runs]
   const options = { cwd: folder, env: { ...process.env, ...variables } }
   return new Promise((resolve, reject) => {
@@ -43,7 +48,7 @@ function runIn({ workers, order, folder, variables }: Surroundings): Promise<Det
 const sorted = ({ replayed }: DeterminismAnswer) =>
   replayed.toSorted((a, b) => a.kind.localeCompare(b.kind) || a.seed - b.seed)
 
-test('plans of every kind read no clock, timer, turn, randomness or locale but their own, and give the same events, effects and histories in two processes that differ in time zone, language, folder, order and threads', {
+test(`plans of ${kinds.length} kinds read no clock, timer, turn, randomness or locale but their own, and give the same events, effects and histories in two processes that differ in time zone, language, folder, order and threads`, {
   timeout: limitMs,
 }, async () => {
   const [alone, among] = await Promise.all([
@@ -65,7 +70,7 @@ test('plans of every kind read no clock, timer, turn, randomness or locale but t
   expect(alone.place.zone).not.toBe(among.place.zone)
   expect(alone.place.language).not.toBe(among.place.language)
   expect(alone.place.folder).not.toBe(among.place.folder)
-  expect(alone.replayed.length).toBe(planKinds.length)
+  expect(alone.replayed.length).toBe(kinds.length)
   expect(new Set(alone.replayed.map(({ hash }) => hash)).size).toBe(alone.replayed.length)
   expect(sorted(among)).toEqual(sorted(alone))
 })

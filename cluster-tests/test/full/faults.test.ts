@@ -15,6 +15,7 @@ import {
   tameHeld,
 } from 'quorate/laboratory'
 import { describe, expect, test } from 'vitest'
+import { isLongTier } from '../../../scripts/testing/tier.ts'
 import { smallPlan } from '../support/small-plan.ts'
 
 const nodes5: Partial<Plan> = { nodes: 5 }
@@ -173,17 +174,19 @@ describe('every fault of a plan takes effect, and is over when it is healed', ()
   })
 })
 
-// run-plan.ts asks what is still wrong when all is healed, and then for writes, health and equal replicas.
-describe('every fault that is in force when all is healed ends with that', () => {
-  test.each(Object.entries(steps))('%s', { timeout: 60_000 }, (fault, { step, plan }) => {
-    const small = smallPlan([{ ...step, fault, forMs: 600_000 } as Partial<Step>], plan)
-    const workload = { ...small.workload, durationMs: 1_700, everyMs: 100 }
-    const result = runPlan({ ...small, workload })
-    expect(result.violations).toEqual([])
-    // Nothing waited for its ten minutes to pass.
-    expect(result.simulatedMs).toBeLessThan(200_000)
+if (isLongTier) {
+  // run-plan.ts asks what is still wrong when all is healed, and then for writes, health and equal replicas.
+  describe('every fault that is in force when all is healed ends with that', () => {
+    test.each(Object.entries(steps))('%s', { timeout: 60_000 }, (fault, { step, plan }) => {
+      const small = smallPlan([{ ...step, fault, forMs: 600_000 } as Partial<Step>], plan)
+      const workload = { ...small.workload, durationMs: 1_700, everyMs: 100 }
+      const result = runPlan({ ...small, workload })
+      expect(result.violations).toEqual([])
+      // Nothing waited for its ten minutes to pass.
+      expect(result.simulatedMs).toBeLessThan(200_000)
+    })
   })
-})
+}
 
 describe('what lasts is named', () => {
   const named: Readonly<Record<string, (node: SimulatedNode) => void>> = {

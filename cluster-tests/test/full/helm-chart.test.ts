@@ -1,4 +1,4 @@
-// Checks the manifests of the Helm chart. process/kubernetes-page.test.ts runs their commands.
+// Checks the manifests of the Helm chart. long/process/kubernetes-page.test.ts runs their commands.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'

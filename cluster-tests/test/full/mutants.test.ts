@@ -1,6 +1,6 @@
 // Mutants are bugs that are put into the build on purpose (src/mutants). The kept fault plan of each
-// mutant must find it, and random plans must find three of them. `npm run chaos -- mutants` searches
-// for all of them with random plans. With UPDATE_MUTANTS=1, each kept plan gets the seed that found its
+// mutant must find it. long/simulations/mutant-search.test.ts searches for three of them with random
+// plans. With UPDATE_MUTANTS=1, each kept plan gets the seed that found its
 // mutant, so that later runs need not try the seeds before it.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { type Plan, parsePlan, runPlan } from 'quorate/laboratory'
@@ -18,13 +18,6 @@ function keepSeed(name: string, seed: number): void {
   const text = readFileSync(keptPath(name), 'utf8')
   writeFileSync(keptPath(name), text.replace(/"seed": \d+/, `"seed": ${seed}`))
 }
-
-/** Found by one of the first plans, and of different kinds: core, storage, broker. */
-const searched: readonly string[] = [
-  'ack-before-sync',
-  'rename-not-synced',
-  'resend-appended-again',
-]
 
 /** The violations of each plan that the unbroken build has run. Several mutants have the same plan. */
 const unbrokenResults = new Map<string, readonly string[]>()
@@ -51,21 +44,5 @@ describe.each(mutants)('a build in which $harm', ({ name }) => {
     const seed = plan.seed + plans - 1
     expect(unbrokenViolations({ ...plan, seed })).toEqual([])
     if (process.env['UPDATE_MUTANTS'] === '1') keepSeed(name, seed)
-  })
-})
-
-describe.each(searched)('drawn plans', (name) => {
-  test(`find ${name}, and the one that does becomes small`, { timeout: limitMs }, async () => {
-    const { budget } = mutants.find((each) => each.name === name)!
-    const { violations, plans, cpuSeconds, shrunk } = await child.ask(
-      name,
-      'shrink',
-      1,
-      budget.plans,
-    )
-    process.stdout.write(`${name}: plan ${plans}, ${cpuSeconds} s: ${violations[0]}\n`)
-    expect(violations).not.toEqual([])
-    expect(cpuSeconds).toBeLessThanOrEqual(budget.cpuSeconds)
-    expect(shrunk!.plan.steps.length).toBeLessThanOrEqual(10)
   })
 })

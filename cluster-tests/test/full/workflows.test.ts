@@ -3,6 +3,7 @@
 import { globSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { expect, test } from 'vitest'
+import { filesOfBothTiers } from '../../../scripts/testing/both-tiers.ts'
 import { adviceFor, type Prerequisite } from '../support/needs.ts'
 
 const repository = resolve(import.meta.dirname, '../../..')
@@ -47,7 +48,8 @@ test.each([
   expect(job).toContain(row.command)
   const files = globSync('*/test/**/*.test.ts', { cwd: repository })
   const run = files.filter((file) => !row.omitted.test(file))
-  expect(run.length).toBeGreaterThan(row.name === 'long' ? 2 : 10)
+  if (row.name === 'long') run.push(...filesOfBothTiers(repository))
+  expect(run.length).toBeGreaterThan(10)
   const steps = new Set(run.flatMap(prerequisitesIn).map(stepFor))
   expect([...steps].filter((step) => !job.includes(step))).toEqual([])
 })

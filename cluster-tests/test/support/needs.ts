@@ -1,4 +1,4 @@
-// The programs and rights that some tests of the full tier need, and how to get each of them.
+// The programs and rights that some tests of the full and the long tier need, and how to get each of them.
 // A test whose needs are not met is skipped. scripts/testing/skip-reporter.ts lists those tests at
 // the end of the run, and fails the run in CI.
 import { spawnSync } from 'node:child_process'

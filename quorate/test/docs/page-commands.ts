@@ -28,31 +28,31 @@ export const elsewhere: readonly Row[] = [
   {
     lines: /cert issue/,
     pages: ['docs/operating/cluster.md'],
-    runBy: 'cluster-tests/test/full/process/address-change.test.ts',
+    runBy: 'cluster-tests/test/long/process/address-change.test.ts',
   },
   {
     lines: /quorate /,
     pages: ['docs/operating/kubernetes.md'],
-    runBy: 'cluster-tests/test/full/process/kubernetes-page.test.ts',
+    runBy: 'cluster-tests/test/long/process/kubernetes-page.test.ts',
   },
   {
     lines: /quorate /,
     pages: ['docs/operating/backups.md'],
-    runBy: 'cluster-tests/test/full/process/backups-page.test.ts',
+    runBy: 'cluster-tests/test/long/process/backups-page.test.ts',
   },
   {
     lines: /quorate /,
     pages: ['docs/operating/disasters.md'],
-    runBy: 'cluster-tests/test/full/process/disasters-page.test.ts',
+    runBy: 'cluster-tests/test/long/process/disasters-page.test.ts',
   },
   {
     lines: /quorate /,
     pages: ['docs/operating/fabric.md'],
-    runBy: 'cluster-tests/test/full/process/fabric-page.test.ts',
+    runBy: 'cluster-tests/test/long/process/fabric-page.test.ts',
   },
   {
     lines: /-w examples\/(?!chaos-handlers|log-processing)|recipes\/(?:payment|charge-once)/,
-    runBy: 'cluster-tests/test/full/process/examples.test.ts',
+    runBy: 'cluster-tests/test/long/process/examples.test.ts',
   },
   {
     lines: /^npx |\| npx /,
@@ -89,11 +89,11 @@ export const elsewhere: readonly Row[] = [
     runBy: 'cluster-tests/test/full/process/nats-interop.test.ts',
   },
   { lines: /^npm ci$|\/path\/to\/quorate/, runBy: 'quorate/test/full/install.test.ts' },
-  { lines: /^npm install --global /, runBy: 'cluster-tests/test/full/process/installed.test.ts' },
+  { lines: /^npm install --global /, runBy: 'cluster-tests/test/long/process/installed.test.ts' },
   {
     lines: /^quorate user /,
     pages: ['docs/start/installing.md'],
-    runBy: 'cluster-tests/test/full/process/installed.test.ts',
+    runBy: 'cluster-tests/test/long/process/installed.test.ts',
   },
   {
     // `cert authority` needs a plan without an authority, which pasted-commands.test.ts has.
@@ -112,7 +112,7 @@ export const elsewhere: readonly Row[] = [
     runBy: 'cluster-tests/test/full/process/secure-cluster.test.ts',
   },
   { lines: /^npm install .* node@24$/, notRun: 'it only downloads another copy of Node' },
-  { lines: /-w examples\/chaos-handlers$/, runBy: 'quorate/test/full/example.test.ts' },
+  { lines: /-w examples\/chaos-handlers$/, runBy: 'quorate/test/long/simulations/example.test.ts' },
   { lines: /^npm (?:test|run check|run test:full)$/, runBy: '.ci/run' },
   { lines: /^npm run test:long/, notRun: 'it takes too long; the nightly workflow runs it' },
   { lines: /^npm run test:coverage$/, notRun: 'it runs the quick tier again, only slower' },
@@ -125,7 +125,7 @@ export const elsewhere: readonly Row[] = [
     lines: /^npm run build -w console/,
     notRun: 'it does what `npm ci` has done, while nodes serve the result',
   },
-  { lines: /^npm run site(?::preview)?$/, runBy: 'cluster-tests/test/full/process/site.test.ts' },
+  { lines: /^npm run site(?::preview)?$/, runBy: 'cluster-tests/test/long/process/site.test.ts' },
   {
     lines: /^npm run kafka-suites/,
     notRun: 'it takes many minutes; the nightly workflow runs it, and the long tier runs a part',

@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { type Client, connect, topic } from '@quorate/client'
 import { PlannedCluster, quorate, waitUntil } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { isLongTier } from '../../../../scripts/testing/tier.ts'
 import { startNats } from '../../../src/stock-clients/nats-server.ts'
 import { askHttp, type Doors, expensiveRequests } from '../../support/expensive-requests.ts'
 import { needs } from '../../support/needs.ts'
@@ -14,6 +15,23 @@ import { needs } from '../../support/needs.ts'
 const loadMs = 1000
 const sendMsMax = 2000
 const sendIntervalMs = 20
+
+/** The full tier sends a few requests at each door. The long tier sends all, because some read what others have stored. */
+const sample: readonly string[] = [
+  'HTTP, nested JSON without a right',
+  'HTTP, a wide filter',
+  'NATS, nested JSON without a right',
+  'NATS, many tiny batches',
+  'a compressed batch of 63 MiB',
+  'fabric, many requests',
+]
+const requests = Object.entries(expensiveRequests).filter(
+  ([name]) => isLongTier || sample.includes(name),
+)
+
+test('the sample names only requests that exist', () => {
+  expect(Object.keys(expensiveRequests)).toEqual(expect.arrayContaining([...sample]))
+})
 
 let servers: Awaited<ReturnType<typeof startNats>>
 let cluster: PlannedCluster
@@ -87,52 +105,48 @@ describe(
       await servers?.[Symbol.asyncDispose]()
     })
 
-    test.each(Object.entries(expensiveRequests))(
-      '%s',
-      { timeout: 60_000 },
-      async (_name, [prepare, ...expected]) => {
-        const round = prepare(doors)
-        const producer = shop.producer()
-        const sends = [
-          ...[0, 1, 2].map(
-            (partition) => () => producer.send(topic('orders'), 'order', { partition }),
-          ),
-          async () => {
-            const body = Buffer.from('{"value":"order"}')
-            expect(await askHttp(doors.http, shopToken, 'POST topics/orders/records', body)).toBe(
-              '200',
-            )
-          },
-        ]
-        const before = elections()
-        const answers = new Set<string>()
-        let isLoading = true
-        let slowestMs = 0
-        const load = async (): Promise<void> => {
-          const untilMs = performance.now() + loadMs
-          try {
-            while (performance.now() < untilMs)
-              for (const answer of await round()) answers.add(answer)
-          } finally {
-            isLoading = false
-          }
+    test.each(requests)('%s', { timeout: 60_000 }, async (_name, [prepare, ...expected]) => {
+      const round = prepare(doors)
+      const producer = shop.producer()
+      const sends = [
+        ...[0, 1, 2].map(
+          (partition) => () => producer.send(topic('orders'), 'order', { partition }),
+        ),
+        async () => {
+          const body = Buffer.from('{"value":"order"}')
+          expect(await askHttp(doors.http, shopToken, 'POST topics/orders/records', body)).toBe(
+            '200',
+          )
+        },
+      ]
+      const before = elections()
+      const answers = new Set<string>()
+      let isLoading = true
+      let slowestMs = 0
+      const load = async (): Promise<void> => {
+        const untilMs = performance.now() + loadMs
+        try {
+          while (performance.now() < untilMs)
+            for (const answer of await round()) answers.add(answer)
+        } finally {
+          isLoading = false
         }
-        const sending = sends.map(async (send) => {
-          while (isLoading) {
-            const beganMs = performance.now()
-            await send()
-            slowestMs = Math.max(slowestMs, performance.now() - beganMs)
-            await delay(sendIntervalMs)
-          }
-        })
-        await Promise.all([load(), ...sending])
-        await producer.close()
-        // A node may shed a part of the load, but it must do some of the expensive work.
-        answers.delete('QUORATE_OVERLOADED')
-        expect([...answers].sort()).toEqual(expected)
-        expect(elections(), JSON.stringify(logged('mesh.peer-silent'))).toEqual(before)
-        expect(slowestMs).toBeLessThan(sendMsMax)
-      },
-    )
+      }
+      const sending = sends.map(async (send) => {
+        while (isLoading) {
+          const beganMs = performance.now()
+          await send()
+          slowestMs = Math.max(slowestMs, performance.now() - beganMs)
+          await delay(sendIntervalMs)
+        }
+      })
+      await Promise.all([load(), ...sending])
+      await producer.close()
+      // A node may shed a part of the load, but it must do some of the expensive work.
+      answers.delete('QUORATE_OVERLOADED')
+      expect([...answers].sort()).toEqual(expected)
+      expect(elections(), JSON.stringify(logged('mesh.peer-silent'))).toEqual(before)
+      expect(slowestMs).toBeLessThan(sendMsMax)
+    })
   },
 )

@@ -1,7 +1,9 @@
 // Runs a fixed sample of random fault plans of every kind. The sample guards against regressions, while the nightly
-// workflow and `npm run chaos -- sim` search for new bugs with new seeds.
+// workflow and `npm run chaos -- sim` search for new bugs with new seeds. The long tier runs the whole sample. The full
+// tier runs the first plans of each kind, and further ones until they have reached every required probe.
 import { faultTable, type PlanKind, planKinds, planOfSeed, type Totals } from 'quorate/laboratory'
 import { afterAll, describe, expect, test } from 'vitest'
+import { isLongTier } from '../../../../scripts/testing/tier.ts'
 import { backgroundWorkers } from '../../support/background-workers.ts'
 import { runPlans, type SampleSize, seedsOf } from '../../support/plans.ts'
 import { missed } from '../../support/rare-probes.ts'
@@ -43,6 +45,27 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-kafka': { plansMin: 17, plansMax: 49 },
   // These seeds draw each scene, and then build on plans of `sim-kafka`.
   'sim-streams': { plansMin: 10, plansMax: 30 },
+}
+/**
+ * How many plans the full tier runs at least, for the kinds whose floors only the long tier checks. Both tiers run the
+ * whole sample of the other kinds, because their floors are the tests of guarantees.
+ */
+const firstPlans: Readonly<Partial<Record<PlanKind, number>>> = {
+  sim: 8,
+  'sim-storage': 4,
+  'sim-beyond': 4,
+  'sim-membership': 4,
+  'sim-mixed': 4,
+  'sim-shaped': 4,
+  'sim-life': 1,
+  'sim-groups': 8,
+  'sim-held': 8,
+  'sim-combined': 8,
+  'sim-fabric': 3,
+  'sim-timers': 4,
+  'sim-zones': 2,
+  'sim-kafka': 8,
+  'sim-streams': 6,
 }
 const countedMin = 160
 const zeroAcksMax = 0.01
@@ -178,6 +201,20 @@ function unreached(kind: PlanKind, totals: Totals): string[] {
   return [...missed(kind, totals), ...tooLow]
 }
 
+/** Returns the sample of a kind in this tier, and a function that describes what its plans have not reached yet. */
+function partOf(kind: PlanKind): [SampleSize, (totals: Totals) => readonly string[]] {
+  const plansMin = isLongTier ? undefined : firstPlans[kind]
+  if (plansMin === undefined) return [samples[kind], (totals) => unreached(kind, totals)]
+  // The seeds keep their order, so that the probes are reached no later than in the whole sample.
+  return [
+    { plansMin, plansMax: samples[kind].plansMax, chosenSeeds: seedsOf(samples[kind]) },
+    (totals) => [
+      ...missed(kind, totals),
+      ...(totals.of('acked') === 0 ? ['no send was acknowledged'] : []),
+    ],
+  ]
+}
+
 test('the smallest sample draws every fault', () => {
   const plans = planKinds.flatMap((kind) =>
     seedsOf(samples[kind])
@@ -199,14 +236,16 @@ describe('a cluster keeps its promises', () => {
     'under random plans of the kind %s',
     { timeout: timeoutMs },
     async (kind) => {
-      const isEnough = (soFar: Totals) => unreached(kind, soFar).length === 0
-      const totals = await runPlans(workers, kind, samples[kind], isEnough)
+      const [sample, lacking] = partOf(kind)
+      const totals = await runPlans(workers, kind, sample, (soFar) => lacking(soFar).length === 0)
       all.set(kind, totals)
-      expect(unreached(kind, totals)).toEqual([])
+      expect(lacking(totals)).toEqual([])
       // These plans damage no file, so an amnesiac replica would be a false alarm.
       if (kind === 'sim') expect(totals.coverage['replicas.amnesiac']).toBe(0)
     },
   )
+
+  if (!isLongTier) return
 
   test(`under at least ${countedMin} plans that count, of every kind`, () => {
     const sum = (of: (totals: Totals) => number) =>

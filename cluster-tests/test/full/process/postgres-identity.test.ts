@@ -6,9 +6,10 @@ import { resolve } from 'node:path'
 import { type Client, postgresStore, type Topic, topic } from '@quorate/client'
 import { PlannedCluster } from 'quorate/laboratory'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { casesOfTier } from '../../../../scripts/testing/tier.ts'
 import { PostgresServer } from '../../../src/process/postgres-server.ts'
 import { releasedProgram } from '../../../src/released/released-program.ts'
-import { levelOf, releases } from '../../../src/released/releases.ts'
+import { isNewest, levelOf, releases } from '../../../src/released/releases.ts'
 import { needs } from '../../support/needs.ts'
 import { statementProxy } from '../../support/statement-proxy.ts'
 
@@ -149,7 +150,7 @@ describe('two PostgreSQL servers cloned from one empty image', needs('postgres')
     expect(await delivered()).toEqual([1])
   })
 
-  describe.each(withStores)('beside a producer of $commit', (release) => {
+  describe.each(casesOfTier(withStores, isNewest))('beside a producer of $commit', (release) => {
     const released = needs('git-history')
 
     test('its half messages are decided, and keep their order with ours', released, async () => {

@@ -3,6 +3,7 @@
 // stop the state comes from checkpoints; after a crash it comes from replaying the write-ahead log.
 // After a crash, the directories are also salvaged into a backup, and the work is finished on a restored node.
 // After a clean stop, the release's own command writes that backup, if it has one.
+// The full tier opens the data of every release, and leaves the backups of all but the newest to the long tier.
 
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,10 +18,11 @@ import {
   waitUntil,
 } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { isLongTier } from '../../../../scripts/testing/tier.ts'
 import { partitionStates, rewritten } from '../../../src/released/checkpoint-states.ts'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
 import { releasedScript } from '../../../src/released/released-program.ts'
-import { levelOf, type Release, releases } from '../../../src/released/releases.ts'
+import { isNewest, levelOf, type Release, releases } from '../../../src/released/releases.ts'
 import {
   leaveTransactions,
   transactionTopic,
@@ -30,9 +32,15 @@ import { allWork, type ReleaseWorkName, workOf } from '../../../src/released/wor
 import { type WorkContext, workContext } from '../../../src/released/work/work.ts'
 import { needs } from '../../support/needs.ts'
 
-const cases = releases.flatMap((release) =>
-  (['SIGTERM', 'SIGKILL'] as const).map((signal) => ({ ...release, signal })),
-)
+const cases = releases
+  .flatMap((release) =>
+    (['SIGTERM', 'SIGKILL'] as const).map((signal) => {
+      const canBeBackedUp = signal === 'SIGKILL' || release.level >= levelOf.backups
+      const isTierOfBackup = isNewest(release) ? !isLongTier : isLongTier
+      return { ...release, signal, isBackedUp: canBeBackedUp && isTierOfBackup }
+    }),
+  )
+  .filter(({ isBackedUp }) => isBackedUp || !isLongTier)
 
 /** A node logs these when it cannot read a file. It may recover from peers, which would hide the fault. */
 const unreadable =
@@ -189,9 +197,8 @@ async function untilReplicasAgree(cluster: PlannedCluster, client: library.Clien
 describe.each(cases)(
   'data of $commit after $signal',
   needs('git-history'),
-  ({ signal, ...release }) => {
+  ({ signal, isBackedUp, ...release }) => {
     const works = workOf(release)
-    const isBackedUp = signal === 'SIGKILL' || release.level >= levelOf.backups
     let cluster: PlannedCluster
     let released: ReleasedClient
     let client: library.Client

@@ -11,9 +11,10 @@ import { latestLevel } from '@quorate/node/limits/level'
 import { freePorts } from '@quorate/node/mesh/free-ports.io'
 import { LocalNode, quorateScript, RecordedLoad, runCommand, waitUntil } from 'quorate/laboratory'
 import { expect, type TestContext, test } from 'vitest'
+import { casesOfTier } from '../../../../scripts/testing/tier.ts'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
 import { releasedScript } from '../../../src/released/released-program.ts'
-import { levelOf, releases } from '../../../src/released/releases.ts'
+import { isNewest, levelOf, releases } from '../../../src/released/releases.ts'
 import { natsServerCommand } from '../../../src/stock-clients/nats-server.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
 import { needs } from '../../support/needs.ts'
@@ -21,7 +22,7 @@ import { needs } from '../../support/needs.ts'
 const ids = ['n1', 'n2', 'n3']
 const [partitions, everyMs] = [3, 200]
 
-const cases = releases
+const cases = casesOfTier(releases, isNewest)
   .filter(({ level }) => level >= levelOf.users)
   .flatMap((release) => ['direct connections', 'a fabric'].map((way) => ({ ...release, way })))
 

@@ -13,9 +13,10 @@ import {
   runCommand,
 } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
+import { casesOfTier } from '../../../../scripts/testing/tier.ts'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
 import { releasedScript } from '../../../src/released/released-program.ts'
-import { levelOf, releases } from '../../../src/released/releases.ts'
+import { isNewest, levelOf, releases } from '../../../src/released/releases.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
 import { drainGroup, kcat, readTopic, writeTopic } from '../../support/kafka/kcat.ts'
 import { needs } from '../../support/needs.ts'
@@ -153,7 +154,7 @@ async function expectKafkaServed(cluster: PlannedCluster, client: Client): Promi
 }
 
 // Guarantee 26.
-test.for(releases)(
+test.for(casesOfTier(releases, isNewest))(
   'a cluster of $commit is upgraded node by node under load, rolled back, and upgraded again: no send is refused, nothing is lost, repeated or reordered, and Kafka clients are served at the end',
   { ...needs('git-history', 'kafka-clients'), timeout: 400_000 },
   async (release, { onTestFinished }) => {

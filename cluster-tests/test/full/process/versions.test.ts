@@ -5,15 +5,16 @@ import { connect, topic } from '@quorate/client'
 import { latestLevel } from '@quorate/node/limits/level'
 import { PlannedCluster, quorate, quorateScript } from 'quorate/laboratory'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { casesOfTier } from '../../../../scripts/testing/tier.ts'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
 import { releasedScript } from '../../../src/released/released-program.ts'
-import { releases } from '../../../src/released/releases.ts'
+import { isNewest, releases } from '../../../src/released/releases.ts'
 import { plannedCluster, stoppedAfterwards } from '../../process/support.ts'
 import { needs } from '../../support/needs.ts'
 
 describe('two versions', needs('git-history'), () => {
   // Guarantee 27.
-  test.each(releases)(
+  test.each(casesOfTier(releases, isNewest))(
     'where another cluster takes an address, neither the current client nor that of $commit writes or reads its topics',
     async (release) => {
       const first = await plannedCluster({ nodes: 1 })

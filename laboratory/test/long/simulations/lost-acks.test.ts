@@ -1,6 +1,6 @@
 import { runChaos } from 'quorate/testing'
 import { describe, expect, test } from 'vitest'
-import { mailShapes, mailsOnce } from '../testing/support/mail-scenarios.ts'
+import { mailShapes, mailsOnce } from '../../testing/support/mail-scenarios.ts'
 
 describe.each(Object.entries(mailShapes))('chaos with %s', (name, shape) => {
   test('finds a second mail within five runs', async () => {

@@ -2,10 +2,10 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parsePlan, planOfSeed, quorate, temporaryFolder } from 'quorate/laboratory'
 import { afterAll, expect, test } from 'vitest'
-import { mutantOf } from '../../src/mutants/table.ts'
-import { broken } from '../support/break-sources.ts'
-import { reportText } from '../support/report-text.ts'
-import { smallPlan } from '../support/small-plan.ts'
+import { mutantOf } from '../../../src/mutants/table.ts'
+import { broken } from '../../support/break-sources.ts'
+import { reportText } from '../../support/report-text.ts'
+import { smallPlan } from '../../support/small-plan.ts'
 
 const folder = temporaryFolder('chaos')
 afterAll(() => rmSync(folder, { recursive: true, force: true }))

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { runCommand } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
-import { repository } from '../docs/reference.ts'
+import { repository } from '../../docs/reference.ts'
 
 const folder = resolve(repository, 'examples/chaos-handlers')
 

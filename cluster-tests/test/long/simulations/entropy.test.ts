@@ -4,10 +4,10 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { simulatorFlags } from '@quorate/laboratory/self-test/runs/simulator-flags'
 import { describe, expect, test } from 'vitest'
-import type { EntropyAnswer } from '../../src/entropy/entropy-main.ts'
-import { leaks } from '../../src/entropy/leaks.ts'
+import type { EntropyAnswer } from '../../../src/entropy/entropy-main.ts'
+import { leaks } from '../../../src/entropy/leaks.ts'
 
-const program = fileURLToPath(new URL('../../src/entropy/entropy-main.ts', import.meta.url))
+const program = fileURLToPath(new URL('../../../src/entropy/entropy-main.ts', import.meta.url))
 const seed = 9
 const limitMs = 180_000
 
