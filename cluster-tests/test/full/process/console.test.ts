@@ -8,6 +8,7 @@ import { topic } from '@quorate/client'
 import type { Browser, Locator, Page } from 'playwright-core'
 import { waitUntil } from 'quorate/laboratory'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { isLongTier } from '../../../../scripts/testing/tier.ts'
 import { launchBrowser, untilLoaded } from '../../../src/console/browser.ts'
 import { DevCluster } from '../../../src/console/dev-cluster.ts'
 import {
@@ -283,6 +284,9 @@ describe('the console', needs('chromium'), () => {
     await shows('live again')
     expect(await rows('Records').count()).toBe(2)
   })
+
+  // The full tier runs only the tests above. The long tier runs all, because they share their cluster.
+  if (!isLongTier) return
 
   test('a user shortens the retention of a topic, turns on compaction, adds partitions, and then deletes it', async () => {
     await open('#/topics/copies')

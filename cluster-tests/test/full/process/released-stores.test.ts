@@ -4,8 +4,9 @@ import { DatabaseSync } from 'node:sqlite'
 import * as current from '@quorate/client'
 import { quorateScript, waitUntil } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
+import { casesOfTier } from '../../../../scripts/testing/tier.ts'
 import { releasedProgram, releasedScript } from '../../../src/released/released-program.ts'
-import { levelOf, releases } from '../../../src/released/releases.ts'
+import { isNewest, levelOf, releases } from '../../../src/released/releases.ts'
 import { plannedCluster } from '../../process/support.ts'
 import { needs } from '../../support/needs.ts'
 
@@ -60,7 +61,7 @@ async function handOver(
   expect([handlers.length, sent], name).toEqual([1, ['a']])
 }
 
-test.for(releases.filter(({ level }) => level >= levelOf.heldRecords))(
+test.for(casesOfTier(releases, isNewest).filter(({ level }) => level >= levelOf.heldRecords))(
   'a consumer of $commit and a current one find the marks of each other, before and after an upgrade',
   needs('git-history'),
   async (release) => {
