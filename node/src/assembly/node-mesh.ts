@@ -129,24 +129,26 @@ function dropsAppend(
   return isBehind
 }
 
+/** Tells the replicas whose leader is on `node` to hold an election soon. */
+function replaceLeadersOn(parts: MeshParts & Receivers, node: string, isSilent: boolean): void {
+  const message = { type: 'connection-lost', node, isSilent } as const
+  parts.open.metadataActor().reply(message)
+  // A silent node may only be busy, so few of its idle partitions hold early elections. The others wait for a timeout.
+  let idleLeft = isSilent ? idleShardsPerWave / 2 : Number.POSITIVE_INFINITY
+  const affected = [...parts.directory.all()].filter(({ host }) => {
+    // A replica that knows no leader may have the first message of this one in its mailbox.
+    if (host?.leaderNode === undefined) return true
+    return host.leaderNode === node && (host.isActive || idleLeft-- > 0)
+  })
+  if (affected.length > campaignsMax) parts.environment.postponeOptimization?.()
+  for (const { ref } of affected) ref?.reply(message)
+}
+
 function meshEvents(parts: MeshParts & Receivers, rpc: ServingPeers): MeshEvents {
   const { router, directory, leadership, members, background, age } = parts
   const { standing, refusals } = parts.health
   const { metadataActor: metadata } = parts.open
   const { log } = parts.environment
-  const replaceLeadersOn = (node: string, isSilent: boolean): void => {
-    const message = { type: 'connection-lost', node, isSilent } as const
-    metadata().reply(message)
-    // A silent node may only be busy, so few of its idle partitions hold early elections. The others wait for a timeout.
-    let idleLeft = isSilent ? idleShardsPerWave / 2 : Number.POSITIVE_INFINITY
-    const affected = [...directory.all()].filter(({ host }) => {
-      // A replica that knows no leader may have the first message of this one in its mailbox.
-      if (host?.leaderNode === undefined) return true
-      return host.leaderNode === node && (host.isActive || idleLeft-- > 0)
-    })
-    if (affected.length > campaignsMax) parts.environment.postponeOptimization?.()
-    for (const { ref } of affected) ref?.reply(message)
-  }
   return {
     raft: (shard, from, toReplica, message, node) => {
       // A node that hears no Raft message cannot vote, commit or truncate its log, and its leaders step down.
@@ -191,10 +193,10 @@ function meshEvents(parts: MeshParts & Receivers, rpc: ServingPeers): MeshEvents
     },
     connectionLost: (node) => {
       log.warn('mesh.connection-lost', { peer: node })
-      replaceLeadersOn(node, false)
+      replaceLeadersOn(parts, node, false)
     },
     peerSilent: (node) => {
-      if (parts.liveness.graceMs() === 0) replaceLeadersOn(node, true)
+      if (parts.liveness.graceMs() === 0) replaceLeadersOn(parts, node, true)
     },
     log: ({ event, node: peer, ...fields }) => {
       if (event !== 'mesh.connection-lost') log.info(event, { peer, ...fields })
