@@ -4,7 +4,7 @@
 import type { ActorRef } from '@quorate/actors'
 import type { Peers } from '../api/peers.ts'
 import { type Task, waitFor } from '../api/task.ts'
-import type { LedShard, MetadataLog, NodeContext } from '../handlers/common/context.ts'
+import type { ClusterView, LedShard, MetadataLog, NodeContext } from '../handlers/common/context.ts'
 import { LongPolls } from '../handlers/common/long-polls.ts'
 import { OlderClients } from '../handlers/common/older-clients.ts'
 import { ReportPacer } from '../handlers/common/report-pacer.ts'
@@ -48,9 +48,8 @@ type ContextParts = Pick<
 >
 
 export function createContext(parts: ContextParts, peers: Peers): NodeContext {
-  const mesh = parts.open.mesh()
   const metadataActor = parts.open.metadataActor()
-  const { nodeId, environment, journal, directory, members, givenUp, level, health } = parts
+  const { nodeId, environment, journal, directory, givenUp, level, health } = parts
   const { host, random } = environment
   const { groups, held, checks, deadLetterIndexes, degrading, attempts, senders } = parts.shared
   const reports = new ReportPacer(host)
@@ -61,20 +60,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
       draw: (purpose, bound) => random.integer(purpose, bound),
       after: (delayMs, run) => void parts.later.reply({ delayMs, run }),
     },
-    cluster: {
-      self: nodeId,
-      autoCreateTopics: parts.options.autoCreateTopics,
-      leaders: parts.leadership.table,
-      topicIds: parts.topicIds,
-      level,
-      members: () => members.all(),
-      nodeIds: () => members.ids(),
-      addressOf: (node) => parts.addressOf(node),
-      isUp: (node) => node === nodeId || mesh.peerState(node) === 'up',
-      wasLostWithin: (node, timeMs) => parts.changes.wasLostWithin(node, timeMs),
-      isSilent: (node) => mesh.peerState(node) === 'down' && mesh.isLinked(node),
-      metadataLeader: () => health.metadataLeader,
-    },
+    cluster: clusterViewOf(parts),
     plan: publicPlanOf(parts.opened.identity.plan),
     guard: parts.guard,
     shares: parts.logins.shares,
@@ -119,6 +105,25 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     decoder: parts.shared.decoder,
     backupSource: new BackupSource(parts.storage, parts.pacer),
     changes: parts.changes.log,
+  }
+}
+
+function clusterViewOf(parts: ContextParts): ClusterView {
+  const mesh = parts.open.mesh()
+  const { nodeId, members, level, health } = parts
+  return {
+    self: nodeId,
+    autoCreateTopics: parts.options.autoCreateTopics,
+    leaders: parts.leadership.table,
+    topicIds: parts.topicIds,
+    level,
+    members: () => members.all(),
+    nodeIds: () => members.ids(),
+    addressOf: (node) => parts.addressOf(node),
+    isUp: (node) => node === nodeId || mesh.peerState(node) === 'up',
+    wasLostWithin: (node, timeMs) => parts.changes.wasLostWithin(node, timeMs),
+    isSilent: (node) => mesh.peerState(node) === 'down' && mesh.isLinked(node),
+    metadataLeader: () => health.metadataLeader,
   }
 }
 

@@ -2,6 +2,7 @@
 // of its append time, so all replicas count alike, and one that catches up causes no spike. Reports also read the
 // replica's state here, which spares them a message to each actor. The meter never changes the replica.
 
+import type { ReplicaState } from '@quorate/protocol'
 import { stepAt, stepMs, stepsAheadMax } from '../../observe/time-series.ts'
 import type { RaftHost } from '../../replication/raft-host.ts'
 import type { ShardHealth } from '../../replication/shard-health.ts'
@@ -10,7 +11,6 @@ import type { LogEntry, ShardId } from '../../storage/log/log-entry.ts'
 import { firstOpen, isOfReplays, openBelow } from '../cursors/cursor.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import { cursors } from '../parts/cursors.ts'
-import type { ShardReplicaState } from '../replica-description.ts'
 import type { ActivitySection } from './section.ts'
 
 export interface MeteredReplica {
@@ -20,7 +20,7 @@ export interface MeteredReplica {
   isHalted(): boolean
   /** Returns the shard's health, or undefined unless this replica leads. */
   health(): ShardHealth | undefined
-  describe(): ShardReplicaState
+  describe(): ReplicaState & ShardId
 }
 
 export interface MeterDependencies {
