@@ -15,6 +15,8 @@ import type { Steps } from '../text/steps.ts'
 export const turnMs = 10
 /** The time that one user gets before the next waiting user is served. */
 const sliceMs = 2
+/** Further unhurried work is treated like any other, because each piece that is under way holds memory. */
+const unhurriedMax = 8
 
 /** Whose work it is. A caller without a login has a share of its own. */
 export type Payer = Pick<Caller, 'login' | 'door' | 'peer'>
@@ -33,6 +35,8 @@ export class TimeShares {
   /** The account that `#serve` is serving, and the steps that its running work has left unfinished. */
   #served: { readonly account: string; readonly unfinished: Work[] } | undefined
   #isScheduled = false
+  /** The number of calls of `beginUnhurried` whose steps have not ended. */
+  #unhurried = 0
 
   constructor(host: Pick<Host, 'monotonicMs' | 'nextTurn'>) {
     this.#host = host
@@ -96,6 +100,68 @@ export class TimeShares {
         (value) => resume({ value }),
       ),
     )
+  }
+
+  /**
+   * Works like `begin` for long work that is not urgent, such as a report. It takes only `sliceMs` of each turn, because
+   * a send needs several turns on each of its nodes. On a busy node it takes longer slices, so that it still gets about
+   * a third of the time. Work that the payer adds afterwards may overtake it.
+   */
+  beginUnhurried<Result>(
+    payer: Payer,
+    steps: Steps<Result>,
+    failed: (error: unknown) => void,
+    done: (result: Result) => void,
+  ): void {
+    if (this.#unhurried >= unhurriedMax) {
+      this.begin(payer, steps, failed, done)
+      return
+    }
+    const host = this.#host
+    let hasEnded = false
+    const end = (): void => {
+      if (!hasEnded) this.#unhurried -= 1
+      hasEnded = true
+    }
+    const fail = (error: unknown): void => {
+      end()
+      failed(error)
+    }
+    const takeSlice = (forMs: number): void =>
+      this.begin(payer, this.#slice(steps, forMs), fail, (step) => {
+        if (step.done) {
+          end()
+          done(step.value)
+          return
+        }
+        const sinceMs = host.monotonicMs()
+        const next = (): void => takeSlice(Math.max(sliceMs, (host.monotonicMs() - sinceMs) / 2))
+        host.nextTurn(() => this.run(payer, next))
+      })
+    this.#unhurried += 1
+    takeSlice(sliceMs)
+  }
+
+  /** Works like `beginUnhurried` inside a task, and returns the result of the steps. */
+  unhurried<Result>(payer: Payer, steps: Steps<Result>): Task<Result> {
+    return resultOf((resume) =>
+      this.beginUnhurried(
+        payer,
+        steps,
+        (error) => resume({ error }),
+        (value) => resume({ value }),
+      ),
+    )
+  }
+
+  /** Takes steps for `forMs`, and returns the last one. */
+  *#slice<Result>(steps: Steps<Result>, forMs: number): Steps<IteratorResult<void, Result>> {
+    const untilMs = this.#host.monotonicMs() + forMs
+    for (;;) {
+      const step = steps.next()
+      if (step.done || this.#host.monotonicMs() >= untilMs) return step
+      yield
+    }
   }
 
   /** Suspends a task until a later turn of the event loop, and then resumes it within the payer's share of time. */

@@ -33,6 +33,7 @@ import { kafkaGroups } from '../partition/parts/kafka-groups.ts'
 import { timers } from '../partition/parts/timers.ts'
 import { defaultDiskReserveBytes } from '../storage/folder/options.ts'
 import { shardKey } from '../storage/log/log-entry.ts'
+import type { Steps } from '../text/steps.ts'
 import type { NodeParts } from './node-parts.ts'
 
 export type GaugeSources = Pick<
@@ -263,7 +264,10 @@ const gauges: { readonly [Name in WatchedLimit]: Gauge | PartitionGauge } = {
  * Reads all gauges. It takes time in proportion to the replicas and the cursors on this node. If `topicIds` is given, it
  * reads the partition gauges only for these topics.
  */
-export function readUsage(node: GaugeSources, topicIds?: ReadonlySet<number>): UsageReading {
+export function* readUsage(
+  node: GaugeSources,
+  topicIds?: ReadonlySet<number>,
+): Steps<UsageReading> {
   const ratios = new Map<WatchedLimit, number>()
   const filling: LimitUsage[] = []
   const ofLeaders: { readonly gauge: PartitionGauge; readonly report: ReportUsage }[] = []
@@ -280,10 +284,12 @@ export function readUsage(node: GaugeSources, topicIds?: ReadonlySet<number>): U
     const gauge = gauges[limit]
     if (typeof gauge === 'function') gauge(node, report)
     else ofLeaders.push({ gauge, report })
+    yield
   }
   for (const { leadership } of node.shared.held.led.values()) {
-    if (topicIds?.has(leadership.host.shard.topicId) === false) continue
-    for (const { gauge, report } of ofLeaders) gauge.atLeader(leadership, report, node)
+    if (topicIds?.has(leadership.host.shard.topicId) !== false)
+      for (const { gauge, report } of ofLeaders) gauge.atLeader(leadership, report, node)
+    yield
   }
   return { ratios, filling: filling.sort((one, other) => ratioOf(other) - ratioOf(one)) }
 }

@@ -94,7 +94,9 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     degrading,
     fullDisks: parts.shared.fullDisks,
     usage: {
-      filling: (topicIds) => readUsage(parts, topicIds).filling,
+      *filling(topicIds) {
+        return (yield* readUsage(parts, topicIds)).filling
+      },
       topicBytes: () => topicBytesOf(directory),
     },
     attempts,

@@ -27,6 +27,7 @@ import { isInFlight, type PartitionPlaces, type ReplicaPlace } from '../replicat
 import { missingNodes, shardHealth } from '../replication/shard-health.ts'
 import { type ShardId, shardKey } from '../storage/log/log-entry.ts'
 import type { DamageReport, Storage } from '../storage/storage.ts'
+import type { Steps } from '../text/steps.ts'
 import { registerGroupMetrics } from './group-metrics.ts'
 import { type GaugeSources, readUsage } from './limit-gauges.ts'
 import type { NodeParts } from './node-parts.ts'
@@ -86,7 +87,10 @@ export function registerNodeMetrics(metrics: Metrics, sources: MetricSources): v
   metrics.gauge(
     'quorate_limit_usage_ratio',
     'How full a limit is, from 0 to 1 (label `limit`). For a limit of each partition or group, it shows the fullest one that this node leads. Take the maximum over the nodes.',
-    () => [...readUsage(sources).ratios].map(([limit, value]) => ({ value, labels: { limit } })),
+    function* () {
+      const { ratios } = yield* readUsage(sources)
+      return [...ratios].map(([limit, value]) => ({ value, labels: { limit } }))
+    },
   )
   metrics.counterRead(
     'quorate_evictions_total',
@@ -435,15 +439,16 @@ function hasQuorum({ health, open }: AvailabilitySources): boolean {
   return reachesMetadataQuorum(open.context())
 }
 
-function countPartitions(
+function* countPartitions(
   sources: AvailabilitySources,
   matches: (sources: AvailabilitySources, shard: ShardId, places: PartitionPlaces) => boolean,
-): number {
+): Steps<number> {
   let count = 0
   for (const { id: topicId, partitions } of sources.machine.topics()) {
     for (const places of partitions) {
       if (matches(sources, { topicId, partition: places.partition }, places)) count += 1
     }
+    yield
   }
   return count
 }

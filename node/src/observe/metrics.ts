@@ -12,8 +12,11 @@ export interface Sample {
   readonly labels?: Labels
 }
 
-/** Reads a metric during a scrape, as one number or as one sample for each set of labels. */
-export type ReadSamples = () => number | readonly Sample[]
+/** The value of a metric, as one number or as one sample for each set of labels. */
+type Samples = number | readonly Sample[]
+
+/** Reads a metric during a scrape. A reading that visits every replica should be a generator, which may pause. */
+export type ReadSamples = () => Samples | Generator<void, Samples, void>
 
 export interface Counter {
   /** Increments the counter by `amount`, which defaults to 1 and must not be negative. */
@@ -36,6 +39,9 @@ const labelName = /^[a-z][a-z0-9_]*$/
 /** The characters that must be escaped in a help text, and in the value of a label. */
 const helpSpecials = /[\\\n]/g
 const labelSpecials = /[\\\n"]/g
+
+/** The number of samples of one family after which rendering may pause. */
+const stepSamples = 200
 
 export class Metrics {
   readonly #families = new Map<string, Family>()
@@ -118,15 +124,21 @@ export class Metrics {
     }
   }
 
-  /** Works like `render`, but may pause between two families, because dozens of them visit every replica of the node. */
+  /** Works like `render`, but may pause in between, because dozens of families visit every replica of the node. */
   *renderInSteps(): Generator<void, string, void> {
     this.#scrapes += 1
     let text = ''
     for (const name of [...this.#families.keys()].sort()) {
-      this.#guard(() => {
-        text += renderFamily(name, this.#families.get(name)!)
-      })
-      yield
+      const steps = renderFamily(name, this.#families.get(name)!)
+      for (let isDone = false; !isDone; yield) {
+        // A family that throws is left out.
+        isDone = true
+        this.#guard(() => {
+          const step = steps.next()
+          if (step.done) text += step.value
+          else isDone = false
+        })
+      }
     }
     return text
   }
@@ -147,7 +159,7 @@ export class Metrics {
 /** The HTTP content type of the text that `Metrics.render` returns. */
 export const metricsContentType = 'text/plain; version=0.0.4; charset=utf-8'
 
-function renderFamily(name: string, family: Family): string {
+function* renderFamily(name: string, family: Family): Generator<void, string, void> {
   let text = `# HELP ${name} ${escaped(family.help, helpSpecials)}\n# TYPE ${name} ${family.kind}\n`
   if (family.kind === 'histogram') {
     for (const { histogram, labels } of family.sources.flatMap((read) => read())) {
@@ -156,9 +168,15 @@ function renderFamily(name: string, family: Family): string {
     return text
   }
   for (const read of family.sources) {
-    const samples = read()
+    const reading = read()
+    const samples = typeof reading === 'object' && 'next' in reading ? yield* reading : reading
     if (typeof samples === 'number') text += line(name, '', samples)
-    else for (const { value, labels } of samples) text += line(name, labelText(labels), value)
+    else {
+      for (const [at, { value, labels }] of samples.entries()) {
+        text += line(name, labelText(labels), value)
+        if ((at + 1) % stepSamples === 0) yield
+      }
+    }
   }
   return text
 }

@@ -43,6 +43,7 @@ import { LeaderTable } from '../../src/replication/leader-table.ts'
 import type { GivenUpNode } from '../../src/storage/folder/given-up-file.ts'
 import type { Members } from '../../src/storage/folder/plan.ts'
 import { type ShardId, shardKey } from '../../src/storage/log/log-entry.ts'
+import { mapInSteps } from '../../src/text/steps.ts'
 import { atLevel } from '../at-level.ts'
 import { MetadataBuilder } from '../metadata/metadata-builder.ts'
 import { noGroups } from '../partition/no-groups.ts'
@@ -65,7 +66,10 @@ export class FakeNode implements NodeContext {
   deadLetterIndexes = this.#shared.deadLetterIndexes
   degrading = this.#shared.degrading
   fullDisks = this.#shared.fullDisks
-  usage = { filling: () => [], topicBytes: () => new Map<number, number>() }
+  usage = {
+    filling: () => mapInSteps([], (each) => each),
+    topicBytes: () => new Map<number, number>(),
+  }
   attempts = this.#shared.attempts
   senders = this.#shared.senders
   history = this.#shared.history

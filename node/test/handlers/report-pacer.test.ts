@@ -26,15 +26,33 @@ function rig() {
     }
     return longestMs
   }
-  return { state, start, drain }
+  return { state, start, drain, turns }
 }
+
+test('a report takes two milliseconds of each turn', () => {
+  const { state, start, drain } = rig()
+  start(100)
+  expect(state.nowMs).toBe(2)
+  expect(drain()).toBe(2)
+  expect(state).toEqual({ nowMs: 100, ended: 1 })
+})
+
+test('a report gets a third of the time of a busy node', () => {
+  const { state, start, turns } = rig()
+  start(100)
+  while (state.ended === 0) {
+    state.nowMs += 16
+    for (const turn of turns.splice(0)) turn()
+  }
+  expect(state.nowMs).toBeLessThan(320)
+})
 
 test('reports that arrive together share the time of one turn', () => {
   const { state, start, drain } = rig()
-  for (let count = 0; count < 5; count += 1) start(100)
+  for (let count = 0; count < 20; count += 1) start(100)
   expect(state.nowMs).toBe(turnMs)
   expect(drain()).toBe(turnMs)
-  expect(state).toEqual({ nowMs: 500, ended: 5 })
+  expect(state).toEqual({ nowMs: 2000, ended: 20 })
 })
 
 test('a report is answered at once while too many wait, and is paced again afterwards', () => {

@@ -251,7 +251,7 @@ function answer(
     }
     const respond = (): void => {
       if (connection.destroyed) return
-      if (shares !== undefined) shares.begin(payer, answerInSteps(), failed, finish)
+      if (shares !== undefined) shares.beginUnhurried(payer, answerInSteps(), failed, finish)
       else finish(safely(() => finished(answerInSteps()), asked.target, options.log))
     }
     if (shares === undefined) respond()

@@ -82,10 +82,10 @@ function* handlePartitions(
   const isBrief = named === undefined && cluster.level.has(sizeLevel)
   const body = { topicId: named?.id, ...(isBrief && { page: wanted.ranges }) }
   const { answers, older } = yield* askNodes(context, replicaRowsMethod, body)
-  let found = yield* shares.paced(request.caller, survey(context, answers, older, wanted))
+  let found = yield* shares.unhurried(request.caller, survey(context, answers, older, wanted))
   if (isBrief && found.hasDoubt) {
     const whole = yield* askNodes(context, replicaRowsMethod, {}, [...answers.keys()])
-    found = yield* shares.paced(request.caller, survey(context, whole.answers, older, wanted))
+    found = yield* shares.unhurried(request.caller, survey(context, whole.answers, older, wanted))
   }
   const partitions = firstWithin(found.summaries, limits.pageBytesMax, bytesAtMost)
   const last = partitions.at(-1)

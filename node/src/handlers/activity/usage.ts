@@ -88,7 +88,7 @@ function* handleUsage(context: Context, request: ApiRequest<'usage'>): ReplyTask
     ...sizeOf(topic, answers, at),
     ...ratesOf(topic, answers, at),
   }))
-  const topics = firstWithin(yield* context.shares.paced(request.caller, usages))
+  const topics = firstWithin(yield* context.shares.unhurried(request.caller, usages))
   return { topics, ...(topics.length < left.length && { next: topics.at(-1)!.topic }) }
 }
 

@@ -52,7 +52,7 @@ function* handleLogs(
   // The topics are looked up now, because one may be deleted between two steps.
   const listed = ids.map((topicId) => ({ topicId, topic: topics.get(topicId) }))
   const steps = firstWithinInSteps(logsOfTopics(context, listed))
-  const page = yield* context.shares.paced(request.caller, steps)
+  const page = yield* context.shares.unhurried(request.caller, steps)
   return {
     clusterId,
     node: cluster.self,

@@ -45,7 +45,7 @@ const statusMethod: PeerMethod<object, OwnStatus, Context> = {
 }
 
 function* ownStatus(context: Context): Steps<OwnStatus> {
-  const filling = fillingLimits(context, context.usage.filling())
+  const filling = fillingLimits(context, yield* context.usage.filling())
   yield
   return { ...context.health.status(), ...(filling.length > 0 && { fillingLimits: filling }) }
 }

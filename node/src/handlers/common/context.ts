@@ -36,6 +36,7 @@ import type { ShardHealth } from '../../replication/shard-health.ts'
 import type { GivenUpNode } from '../../storage/folder/given-up-file.ts'
 import type { Members, PublicPlan } from '../../storage/folder/plan.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
+import type { Steps } from '../../text/steps.ts'
 import type { LongPolls } from './long-polls.ts'
 import type { OlderClients } from './older-clients.ts'
 import type { ReportPacer } from './report-pacer.ts'
@@ -187,7 +188,7 @@ interface LocalUsage {
    * Returns the instances of limits that have reached `warningShare`, the fullest first. With `topicIds`, it may leave
    * out the limits of other topics.
    */
-  filling(topicIds?: ReadonlySet<number>): readonly LimitUsage[]
+  filling(topicIds?: ReadonlySet<number>): Steps<readonly LimitUsage[]>
   /** Returns the size of this node's logs, by topic id. */
   topicBytes(): ReadonlyMap<number, number>
 }

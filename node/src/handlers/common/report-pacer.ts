@@ -7,7 +7,7 @@ import { type Payer, TimeShares } from '../../access/time-shares.ts'
 import type { Task } from '../../api/task.ts'
 import { finished, type Steps } from '../../text/steps.ts'
 
-/** A peer request does not say who has asked, so all reports have one account, and are served in order. */
+/** A peer request does not say who has asked, so all reports have one account. */
 const allReports: Payer = { login: undefined, door: 'mesh', peer: 'all reports' }
 /** Further reports are not paced. That bounds the queue, and slows down the nodes that ask. */
 export const pacedReportsMax = 32
@@ -25,7 +25,7 @@ export class ReportPacer {
     if (this.#unfinished >= pacedReportsMax) return finished(steps)
     this.#unfinished += 1
     try {
-      return yield* this.#shares.paced(allReports, afterPause(steps))
+      return yield* this.#shares.unhurried(allReports, afterPause(steps))
     } finally {
       this.#unfinished -= 1
     }

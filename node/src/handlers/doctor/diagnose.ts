@@ -12,7 +12,7 @@ import { mapInSteps, type Steps } from '../../text/steps.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { unknownGroup } from '../common/group-lookup.ts'
 import { reachesMetadataQuorum, trySynchronize } from '../common/metadata.ts'
-import { compareRanks, firstToAsk, firstWithin, pageStart } from '../common/page.ts'
+import { compareRanks, firstToAsk, firstWithinInSteps, pageStart } from '../common/page.ts'
 import { callAll } from '../common/peer-calls.ts'
 import { seesAll, seesGroup, seesTopic, shownRefusal } from '../common/visibility.ts'
 import { shownMember } from '../groups/members.ts'
@@ -60,7 +60,7 @@ function* handleDiagnose(context: Context, request: ApiRequest<'diagnose'>): Rep
   const { answers, failures } = yield* callAll(context, factsMethod, wanted)
   const round = roundOf(context, request, answers, failures.length)
   const steps = replyOf(context, request, left, answers, round)
-  return yield* context.shares.paced(request.caller, steps)
+  return yield* context.shares.unhurried(request.caller, steps)
 }
 
 function roundOf(
@@ -142,7 +142,7 @@ function* replyOf(
   round: DiagnosisContext,
 ): Steps<DiagnoseReply> {
   const told = left.slice(0, Math.min(...answers.map(({ facts }) => facts.length)))
-  const diagnoses = firstWithin(
+  const diagnoses = yield* firstWithinInSteps(
     yield* mapInSteps(told, ({ topic, group }, at) => {
       const ofNodes = answers.map(({ facts, ...node }) => ({ ...node, here: facts[at]! }))
       const facts = factsOf(topic, group, ofNodes, round)

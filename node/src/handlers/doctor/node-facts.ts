@@ -31,7 +31,7 @@ import { fewAtOnce } from '../common/concurrency.ts'
 import type { Needs } from '../common/context.ts'
 import { fillingLimits, largestTopics } from '../common/filling-limits.ts'
 import { lanesOf, readRecord } from '../common/group-lookup.ts'
-import { firstWithin } from '../common/page.ts'
+import { firstWithin, firstWithinInSteps } from '../common/page.ts'
 import { servedBy } from '../common/peer-calls.ts'
 import { indexHere, listBytesMax, readStates } from '../groups/states.ts'
 import { kafkaMembersHere } from '../kafka/members.ts'
@@ -151,7 +151,7 @@ export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, C
       refusing,
       largest: isAnyFull ? largestTopics(context) : undefined,
       fullLimits: fillingLimits(context, (usages.get(0) ?? []).filter(isRefusing)),
-      facts: firstWithin(facts),
+      facts: yield* context.reports.paced(firstWithinInSteps(facts)),
     }
   }),
 }
@@ -163,8 +163,7 @@ function* ofTopics(
 ): Steps<{ topics: Map<number, TopicFacts>; usages: ReadonlyMap<number, readonly LimitUsage[]> }> {
   const topicIds = new Set(subjects.map(({ topicId }) => topicId))
   const queueIds = subjects.flatMap(({ groupId = 0 }) => queueIdOf(context, groupId) ?? [])
-  const filling = context.usage.filling(new Set([...topicIds, ...queueIds]))
-  yield
+  const filling = yield* context.usage.filling(new Set([...topicIds, ...queueIds]))
   const leaders = [...context.held.led.values()].map(({ leadership }) => leadership)
   const byTopic = groupBy(leaders, ({ host }) => host.shard.topicId)
   const nowMs = context.host.monotonicMs()

@@ -89,7 +89,7 @@ function* allRoutes(context: Context, request: Request): Task<KafkaTopicRoute[]>
     const topic = visibleKafkaTopic(context, request, id)
     return topic ? routeOf(context, topic) : []
   })
-  return (yield* context.shares.paced(request.caller, routes)).flat()
+  return (yield* context.shares.unhurried(request.caller, routes)).flat()
 }
 
 function* routesOf(

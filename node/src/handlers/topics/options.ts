@@ -99,7 +99,7 @@ function* handleList(context: Context, request: ApiRequest<'list'>): ReplyTask<'
     return { topics: all.map((topic) => summaryOf(context, topic, topic.config)) }
   }
   const left = all.filter(({ name }) => name > after && subjectMatches(pattern, name))
-  const topics = yield* context.shares.paced(
+  const topics = yield* context.shares.unhurried(
     request.caller,
     firstWithinInSteps(summariesOf(context, left)),
   )
