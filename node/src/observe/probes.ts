@@ -36,6 +36,20 @@ export const nodeProbes = {
     'held.keys-full': 'a new idempotency key is refused because a node has no room for it',
     'held.commit-inherited': 'a new leader notifies participants of a commit by an earlier leader',
     'held.dropped-after-asking': 'a held batch is dropped because its coordinator has no commit',
+    'limit.dead-letters': 'dead letters are refused because the index of their queue is full',
+    'limit.delayed-records': 'a delayed record is refused because its partition has too many',
+    'limit.failing-records': 'a group reads no new records because too many are failing',
+    'limit.held-bytes': 'a batch is refused because its partition holds too many bytes',
+    'limit.key-map': 'a pass of compaction covers fewer records because its key map is full',
+    'limit.leased-records': 'a record waits because its group has too many in flight',
+    'limit.memory-short': 'a delayed record is refused because a node is short of memory',
+    'limit.open-transactions': 'a transaction is refused because its partition has too many open',
+    'limit.parked-pages': 'a record is lost to a group because its cursor has no room to park it',
+    'limit.partly-settled-pages': 'a group reads no new records because its cursor is full',
+    'limit.recent-transactions': 'a transaction is refused because too many are remembered',
+    'limit.roll-points': 'a leader has the segment ends of its partition thinned',
+    'limit.scattered-pages': 'a selection is refused because it would fragment a cursor',
+    'limit.timers': 'a timer is refused because its partition has too many',
     'metadata.outcome-unknown': 'the metadata leader steps down with a command in its log',
     'replicas.tombstone-obeyed': 'a replica is dropped because a committed entry says so',
     'replicas.deleted-while-made':
@@ -107,3 +121,6 @@ export const nodeProbes = {
 } as const satisfies ProbeTable
 
 export type NodeProbe = ProbeOf<typeof nodeProbes>
+
+/** The probes that count how often a full table takes effect. */
+export type LimitProbe = Extract<keyof typeof nodeProbes.reached, `limit.${string}`>
