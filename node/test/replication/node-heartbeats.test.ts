@@ -1,0 +1,107 @@
+// Which claims a node heartbeat renews if messages are lost, repeated or reordered. These are invariants 3 and 4 of
+// replication/README.md.
+import { noProbe } from '@quorate/actors'
+import { Simulation } from '@quorate/actors/testing'
+import { defaultRaftOptions } from '@quorate/raft'
+import { expect, test } from 'vitest'
+import type { NodeHeartbeat } from '../../src/mesh/node-heartbeat.ts'
+import { NodeLiveness } from '../../src/replication/node-liveness.ts'
+import type { ClaimStatus, WatchSide } from '../../src/replication/peer-watch.ts'
+
+/** One process of a node. The test carries its messages to the only peer, or loses them. */
+function nodeProcess(side: WatchSide, bootId = 1) {
+  const simulation = new Simulation('node-heartbeats')
+  const outbox: NodeHeartbeat[] = []
+  const liveness = new NodeLiveness({
+    host: simulation.host(side),
+    bootId,
+    timing: defaultRaftOptions,
+    probe: noProbe,
+    isEnabled: () => true,
+    afterActors: () => false,
+    send: (_node, message) => void outbox.push(message),
+  })
+  return {
+    claim(partition: number, term = 1) {
+      const claim = {
+        ...{ shard: { topicId: 5, partition }, follower: 2, term, session: bootId },
+        status: 'withdrawn' as ClaimStatus,
+        isActive: () => true,
+        changed: (status: ClaimStatus): void => {
+          claim.status = status
+        },
+        end: (): void => watch.remove(claim),
+      }
+      const watch = liveness.add(side, 'peer', claim)
+      return claim
+    },
+    heartbeat(): NodeHeartbeat {
+      simulation.runUntilTrue(() => outbox.length > 0, simulation.nowMs + 1000)
+      return outbox.pop()!
+    },
+    /** Returns the reply, if there is one. */
+    receive(message: NodeHeartbeat | undefined): NodeHeartbeat | undefined {
+      liveness.receive('peer', message!)
+      return outbox.pop()
+    },
+  }
+}
+
+/** Returns two nodes that vouch for a leader and its follower, and the heartbeat that has carried the list. */
+function vouching() {
+  const [leading, following] = [nodeProcess('leading'), nodeProcess('following')]
+  const [leader, follower] = [leading.claim(0), following.claim(0)]
+  const first = leading.heartbeat()
+  leading.receive(following.receive(first))
+  expect([leader.status, follower.status]).toEqual(['vouched', 'vouched'])
+  return { leading, following, leader, follower, first }
+}
+
+test('a late heartbeat does not renew a claim that has ended', () => {
+  const { leading, following, leader, follower, first } = vouching()
+  leader.end()
+  following.receive(leading.heartbeat())
+  expect(follower.status).toBe('withdrawn')
+  following.receive(first)
+  expect(follower.status).toBe('withdrawn')
+})
+
+test('a heartbeat renews no claim until its list has arrived', () => {
+  const { leading, following, follower } = vouching()
+  leading.claim(1)
+  leading.receive(following.receive({ ...leading.heartbeat(), claims: undefined }))
+  expect(follower.status).toBe('withdrawn')
+  following.receive(leading.heartbeat())
+  expect(follower.status).toBe('vouched')
+})
+
+test('a restarted node inherits no claim, even if its list has the same version', () => {
+  const { following, follower, first } = vouching()
+  const restarted = nodeProcess('leading', 2)
+  restarted.claim(1)
+  const heartbeat = restarted.heartbeat()
+  expect(heartbeat.version).toBe(first.version)
+  following.receive(heartbeat)
+  expect(follower.status).toBe('withdrawn')
+})
+
+test('a claim of another term renews nothing', () => {
+  const { leading, following, leader, follower } = vouching()
+  leader.end()
+  const reelected = leading.claim(0, 2)
+  leading.receive(following.receive(leading.heartbeat()))
+  expect([reelected.status, follower.status]).toEqual(['withdrawn', 'withdrawn'])
+})
+
+test('a reply vouches only for followers whose leader its heartbeat has listed', () => {
+  const [leading, following] = [nodeProcess('leading'), nodeProcess('following')]
+  leading.claim(0)
+  following.claim(0)
+  following.claim(1)
+  const reply = following.receive(leading.heartbeat())
+  const late = leading.claim(1)
+  leading.receive(reply)
+  expect(late.status).toBe('withdrawn')
+  leading.receive(following.receive(leading.heartbeat()))
+  expect(late.status).toBe('vouched')
+})
