@@ -54,6 +54,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   evicted producers. A transactional id has the change `evict`, with two more kinds of row in its section of `$kafka`.
  *   The result of a resent `write` between nodes has the flag `duplicate`.
  *   Cursor entries have the change `sparse`, after which a cursor's rows list the offsets that lie far apart.
+ *   A log-start entry may have `thinTo`.
  *   Nodes exchange the items `nodeHeartbeat` and `nodeHeartbeatReply`, which let idle shards rest.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`

@@ -293,8 +293,9 @@ export const limitTable = {
     unit: 'count',
     error: 'none',
     about:
-      'Segment boundaries that a replica remembers. The oldest are forgotten first, and ' +
-      'retention then uses the oldest remaining boundary.',
+      'Segment boundaries that a replica remembers. At 75% of this limit it forgets some, and ' +
+      'retention then deletes several segments at once, up to 1/8,192 of the log. Below feature ' +
+      'level 8 it forgets the oldest, and retention can stop.',
     replicated: true,
   },
   retentionClockSkewMsMax: {

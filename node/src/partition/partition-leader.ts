@@ -5,13 +5,14 @@
 
 import type { Clock } from '@quorate/actors'
 import { kafkaTopicName } from '@quorate/protocol/private'
-import { type ClusterLevel, groupsLevel } from '../limits/level.ts'
+import { type ClusterLevel, groupsLevel, sizeLevel } from '../limits/level.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import { RecentTimes } from '../observe/recent-times.ts'
 import type { EntryRun } from '../replication/entry-run.ts'
 import { encodeLogStart, type LogStart } from '../replication/log-start.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
 import type { TellEvent } from '../replication/replica-events.ts'
+import { dueThinning } from '../replication/thinned-rolls.ts'
 import { EntryType, type LogEntry } from '../storage/log/log-entry.ts'
 import type { Storage } from '../storage/storage.ts'
 import { CheckService } from './checks/check-service.ts'
@@ -227,9 +228,21 @@ export class PartitionLeader implements LeaderContext {
     admission.isMemoryShort =
       memoryShortageOf(this.host.shard, this.#dependencies.shared) !== undefined
     const run = this.#draft(admission)
+    this.#thinRolls(run, admission)
     for (const service of this.#services) service.propose?.(run, admission)
     if (run.entries.length > 0) this.#startTiming(run.nextIndex - 1)
     this.host.propose(run)
+  }
+
+  /** Adds an entry that makes the replicas forget some segment ends, if they remember too many. */
+  #thinRolls(run: EntryRun, admission: BatchAdmission): void {
+    const thinTo = dueThinning(admission.rollCount)
+    if (thinTo === undefined || !admission.hasLevel(sizeLevel)) return
+    const { index, offset, chain } = this.machine.logStart
+    admission.appended(
+      run.add(EntryType.logStart, encodeLogStart({ index, offset, chain, thinTo })),
+    )
+    this.probe.reached('limit.roll-points')
   }
 
   /** Starts to measure the commit latency of a proposal that ends at `index`. */
@@ -287,7 +300,8 @@ export class PartitionLeader implements LeaderContext {
   proposeLogStart(wanted: LogStart): void {
     const admission = this.#admission
     const allowed = admission && this.held.carrier.allowed(wanted, admission)
-    if (admission === undefined || allowed === undefined) return
+    if (admission === undefined || allowed === undefined || !admission.mayStartAt(allowed.index))
+      return
     const part = admission.part(kept)
     const logStart = withFloor(allowed, this.machine, part)
     const isCompacted = part.end > 0 && logStart.floor === undefined
@@ -332,7 +346,12 @@ export class PartitionLeader implements LeaderContext {
     const last = entries.at(-1)!
     if (this.#admission === undefined && last.term === this.host.term) {
       const suffix = this.host.log.entriesFrom(this.host.applied + 1)
-      this.#admission = new BatchAdmission(this.machine, suffix, this.#dependencies.level)
+      this.#admission = new BatchAdmission(
+        this.machine,
+        suffix,
+        this.#dependencies.level,
+        this.probe,
+      )
       for (const service of this.#services) service.begun?.()
     }
     this.#admission?.committed(last.index)

@@ -10,6 +10,7 @@ import { emptyChain, logBegin, sameChain } from '../storage/log/chain.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
 import { MachineDisagreement } from './disagreement.ts'
 import type { LogStart } from './log-start.ts'
+import { thinnedRolls } from './thinned-rolls.ts'
 
 /** The end of a segment. Retention can move the log start to such a point. */
 export interface RollPoint {
@@ -44,7 +45,7 @@ export interface LogProgressState {
   readonly logStart: RollPoint
   /**
    * The end points of the closed segments that follow the log start, oldest first. Invariant: there are at most
-   * `limits.rollPointsMax`.
+   * `limits.rollPointsMax`. In a very long log, some are left out (thinned-rolls.ts).
    */
   readonly rolls: readonly RollPoint[]
   /** The end of the last closed segment, even if retention has deleted that segment. */
@@ -176,7 +177,8 @@ export class LogProgress {
     this.lastRoll = { index, offset: nextOffset, chain, recordsTimeMs, logBytes }
     this.openSinceMs = 0
     this.#rolls.push(this.lastRoll)
-    // Forgetting the oldest segment end is safe: retention then uses the next one.
+    // From feature level 8 on, the leader has the list thinned long before it is full. Forgetting the oldest segment end
+    // loses no record, but retention finds nothing to delete if all remaining ones are too young.
     if (this.#rolls.length > limits.rollPointsMax) this.#rolls.shift()
     return true
   }
@@ -196,13 +198,13 @@ export class LogProgress {
     this.#rolls = this.#rolls.map(movedRoll)
   }
 
-  /** Moves the log start and returns true, unless `logStart` is at or before the current one. */
-  begin(logStart: LogStart): boolean {
-    const position = this.#rolls.findIndex((each) => each.index === logStart.index)
-    if (position === -1) return false
-    this.logStart = this.#rolls[position]!
+  /** Applies a log-start entry. Returns true if the log start has moved, which it does only to a later segment end. */
+  begin({ index, thinTo }: LogStart): boolean {
+    const position = this.#rolls.findIndex((each) => each.index === index)
+    if (position !== -1) this.logStart = this.#rolls[position]!
     this.#rolls.splice(0, position + 1)
-    return true
+    if (thinTo !== undefined) this.#rolls = thinnedRolls(this.#rolls, thinTo)
+    return position !== -1
   }
 }
 

@@ -28,6 +28,11 @@ export interface LogStart {
    * (partition/parts/floor.ts). Needs feature level 7.
    */
   readonly floor?: number
+  /**
+   * If set, the replicas forget the segment ends that are not needed to divide the log into this many parts
+   * (thinned-rolls.ts). Needs feature level 8.
+   */
+  readonly thinTo?: number
 }
 
 const payloadSchema = s.inline({
@@ -37,13 +42,14 @@ const payloadSchema = s.inline({
   roll: s.optional(s.oneOf(true)),
   calendarJumpMs: s.optional(s.count),
   floor: s.optional(s.count),
+  thinTo: s.optional(s.positive),
 })
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
 export function encodeLogStart(logStart: LogStart): Chunks {
-  const { index, offset, chain, roll, calendarJumpMs, floor } = logStart
+  const { index, offset, chain, roll, calendarJumpMs, floor, thinTo } = logStart
   const fields = {
     index,
     offset,
@@ -51,6 +57,7 @@ export function encodeLogStart(logStart: LogStart): Chunks {
     ...(roll === true ? { roll } : {}),
     ...(calendarJumpMs === undefined ? {} : { calendarJumpMs }),
     ...(floor === undefined ? {} : { floor }),
+    ...(thinTo === undefined ? {} : { thinTo }),
   }
   return chunksOf(encoder.encode(JSON.stringify(fields)))
 }

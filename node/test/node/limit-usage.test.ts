@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { limitWarnings } from '@quorate/cli/common/limit-warnings'
 import type { Diagnosis } from '@quorate/protocol'
 import { afterEach, expect, onTestFinished, test } from 'vitest'
+import { sizeLevel } from '../../src/limits/level.ts'
 import { type LimitName, limits } from '../../src/limits/limits.ts'
 import { watchedLimits } from '../../src/limits/watched-limits.ts'
 import { keyBytesMax } from '../../src/partition/intake/key-capacity.ts'
@@ -120,7 +121,8 @@ test("a group's limits appear only in that group's diagnosis, and only for users
 
 test('the segments of a topic count only if it has a retention limit', () => {
   shrink({ rollPointsMax: 4 })
-  rig = new RightsRig(1)
+  // At the latest feature level, the list of segments is thinned before it is full.
+  rig = new RightsRig(1, { level: sizeLevel - 1, levelMax: sizeLevel - 1 })
   rig.create('archive', { retentionMs: -1, segmentBytes: 16_384 })
   for (let count = 0; count < 5; count += 1) rig.owner.client.produce('archive', 'x'.repeat(16_384))
   expect(fullest('rollPointsMax')).toBe(0)

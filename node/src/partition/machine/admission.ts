@@ -4,8 +4,10 @@
 // when leadership ends, so nothing has to be undone if the next leader truncates the uncommitted entries. A
 // write comes here from write-service.ts, and goes on to raft-host.ts.
 
+import { noProbe } from '@quorate/actors'
 import { type BatchHeader, QuorateError } from '@quorate/protocol'
 import type { ClusterLevel } from '../../limits/level.ts'
+import type { NodeProbe } from '../../observe/probes.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { HeldChange } from '../parts/held-change.ts'
 import type { Part, PartKind } from '../parts/part.ts'
@@ -34,6 +36,7 @@ export type Admitted =
 export class BatchAdmission {
   /** True while a node that stores the partition is short of memory. The leader sets it before each proposal. */
   isMemoryShort = false
+  readonly probe: NodeProbe
   readonly #end: PartitionMachine
   readonly #level: Pick<ClusterLevel, 'has'>
   #committed: number
@@ -43,7 +46,9 @@ export class BatchAdmission {
     machine: PartitionMachine,
     suffix: Iterable<LogEntry>,
     level: Pick<ClusterLevel, 'has'>,
+    probe: NodeProbe = noProbe,
   ) {
+    this.probe = probe
     this.#level = level
     this.#end = machine.layer()
     this.#committed = machine.applied.index
@@ -58,6 +63,17 @@ export class BatchAdmission {
   /** The offset at which the log starts once all of it is applied. */
   get startOffset(): number {
     return this.#end.logStart.offset
+  }
+
+  /** The number of segment ends that the machine remembers once the whole log is applied. */
+  get rollCount(): number {
+    return this.#end.rolls.length
+  }
+
+  /** Returns false if an uncommitted entry makes the machine forget the segment end at `index`. */
+  mayStartAt(index: number): boolean {
+    const { logStart, rolls } = this.#end
+    return index <= logStart.index || rolls.some((roll) => roll.index === index)
   }
 
   /** The first offset that a fetch can read once the whole log is applied. */
