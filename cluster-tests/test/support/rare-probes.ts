@@ -7,6 +7,8 @@ const rare: ReadonlySet<ProbeName> = new Set<ProbeName>([
   'background.metrics',
   'client.redirected',
   'held.ended-while-copied',
+  // Only plans with small tables fill them: test/full/small-tables.test.ts has them.
+  ...probeNames.filter((name) => name.startsWith('limit.')),
   'membership.hand-over-left-out',
   // Only plans with tiny tables evict: test/full/evictions.test.ts has them.
   'partition.producer-evicted',

@@ -23,6 +23,7 @@ import { type PlanKind, planKinds } from './plan-kinds.ts'
 import { shapedPlans } from './shaped-plans.ts'
 import { soakPlans } from './soak-plans.ts'
 import { streamsPlans } from './streams-plans.ts'
+import { withDrawnTables } from './table-plans.ts'
 import { withTimers } from './timer-plans.ts'
 import { zonePlans } from './zone-plans.ts'
 
@@ -83,7 +84,7 @@ function planInTurn(seed: number, kinds: readonly PlanKind[]): Plan {
 }
 
 export function planOfSeed(seed: number, kind: PlanKind = 'sim'): Plan {
-  return withDrawnEvictions(drawnPlan(seed, kind), seed)
+  return withDrawnTables(withDrawnEvictions(drawnPlan(seed, kind), seed), seed)
 }
 
 function drawnPlan(seed: number, kind: PlanKind = 'sim'): Plan {

@@ -94,7 +94,7 @@ function restoredPlan(
   { version, seed, settings, workload, users, timers, kafka, compaction, backup }: Plan,
   number: number,
 ): Plan {
-  const { calendarSpeed: _, formedAtLevel: __, ...kept } = settings
+  const { calendarSpeed: _, formedAtLevel: __, memoryShortMs: ___, ...kept } = settings
   return {
     // Another seed gives the cluster another id.
     ...{ version, seed: seed + number * 1_000_000_007, steps: [] },

@@ -21,6 +21,7 @@ import { GrowthTraffic } from '../workloads/growth-traffic.ts'
 import { HeldTraffic } from '../workloads/held-traffic.ts'
 import { RemadeTopics } from '../workloads/remade-topics.ts'
 import { TimerTraffic, timersStartMs } from '../workloads/timer-traffic.ts'
+import { TimestampSearches } from '../workloads/timestamp-searches.ts'
 import { TopicChurn } from '../workloads/topic-churn.ts'
 import { TopicUnderTest } from '../workloads/topic-under-test.ts'
 import { UserTraffic } from '../workloads/user-traffic.ts'
@@ -31,6 +32,7 @@ import { KafkaRun } from './kafka-run.ts'
 import { MistakeRun } from './mistake-run.ts'
 import { QuietDay } from './quiet-day.ts'
 import type { RunResult } from './run-result.ts'
+import { TableLimits } from './table-limits.ts'
 import { ZoneChecks } from './zone-checks.ts'
 
 /** The time limits of the phases without faults. A cluster that exceeds one has a liveness bug. */
@@ -49,7 +51,12 @@ const reportWaitMs = 15_000
 const violationsMax = 10
 
 export function runPlan(plan: Plan, trace?: Trace): RunResult {
-  return new Run(plan, trace).run()
+  const tables = new TableLimits(plan.tables)
+  try {
+    return new Run(plan, tables, trace).run()
+  } finally {
+    tables.restore()
+  }
 }
 
 /** A phase of the run, with the violation to report if it returns false. */
@@ -57,6 +64,7 @@ type Phase = readonly [name: string, phase: () => boolean]
 
 class Run {
   readonly #plan: Plan
+  readonly #tables: TableLimits
   readonly #cluster: SimulatedCluster
   readonly #damages: Damages
   readonly #faults: Faults
@@ -71,6 +79,7 @@ class Run {
   readonly #compaction: CompactionTraffic | undefined
   readonly #zones: ZoneChecks | undefined
   readonly #backups: SimulatedBackups | undefined
+  readonly #searches: TimestampSearches | undefined
   readonly #churn: TopicChurn
   readonly #remade: RemadeTopics
   readonly #day: QuietDay
@@ -83,7 +92,8 @@ class Run {
   #mistake: MistakeRun | undefined
   #healedAtMs = 0
 
-  constructor(plan: Plan, trace: Trace | undefined) {
+  constructor(plan: Plan, tables: TableLimits, trace: Trace | undefined) {
+    this.#tables = tables
     this.#plan = plan
     this.#cluster = new SimulatedCluster(plan, trace)
     this.#damages = new Damages(this.#cluster, plan.damage ?? 'within')
@@ -118,6 +128,9 @@ class Run {
         kafka: this.#kafka,
         compaction: this.#compaction,
       })
+    const { searchEveryMs } = plan.workload
+    if (searchEveryMs !== undefined)
+      this.#searches = new TimestampSearches(this.#cluster, this.#workload, searchEveryMs)
     this.#churn = new TopicChurn(this.#cluster, this.#workload)
     this.#remade = new RemadeTopics(this.#cluster)
     this.#day = new QuietDay(this.#cluster, this.#workload.reader, this.#topic)
@@ -210,6 +223,7 @@ class Run {
       ['', () => this.#checks.letRetentionEnd()],
       ['replicas do not become equal after retention', () => this.#checks.becomeEqual()],
       ['not everything can be read back after healing', () => this.#checks.readBack()],
+      ['searches by timestamp do not finish', () => this.#searches?.finish() ?? true],
       ['topics cannot be listed after healing', () => this.#checks.listTopics(this.#churn)],
     ]
     if (!this.#pass(phases)) return
@@ -394,6 +408,7 @@ class Run {
     this.#compaction?.start()
     this.#zones?.start()
     this.#backups?.start()
+    this.#searches?.start()
     this.#churn.start()
     this.#remade.start()
     if (this.#plan.settings.calendarSpeed !== undefined) this.#day.begin()
@@ -409,6 +424,7 @@ class Run {
     this.#kafka?.stop()
     this.#growth?.stop()
     this.#compaction?.stop()
+    this.#searches?.stop()
     this.#churn.stop()
     this.#remade.stop()
     this.#core.stop()
@@ -424,6 +440,7 @@ class Run {
     const lasting = this.#faults.lasting(away)
     this.#violations.push(...lasting.map((what) => `after healing ${what}`))
     this.#cluster.probes.stop()
+    this.#tables.healed()
     // Enforce the time limits for held records now, unless a damaged or absent node could still delay the
     // cluster. In that case they apply only once the cluster is healthy.
     if (away.size + this.#damages.done.length === 0) this.#held?.beginBounds()
@@ -559,6 +576,7 @@ class Run {
       ...(this.#kafka && { kafka: this.#kafka.tally }),
       ...(this.#growth && { growth: this.#growth.tally }),
       ...(this.#compaction && { compaction: this.#compaction.tally }),
+      ...(this.#searches && { searches: this.#searches.checked }),
       ...(this.#mistake && { mistake: this.#mistake.tally }),
       ...(this.#cluster.fabric && { fabric: this.#cluster.fabric.tally }),
       history,

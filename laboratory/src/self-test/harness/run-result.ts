@@ -87,6 +87,8 @@ export interface RunResult {
   readonly fabric?: Readonly<Record<string, number>>
   /** In a fault plan with zones, in how many outages of a zone every partition was seen to take a write. */
   readonly zoneOutages?: number
+  /** In a fault plan with searches by timestamp, how many answers were compared with the log. */
+  readonly searches?: number
   readonly history: HistoryRecorder
 }
 
@@ -169,6 +171,7 @@ export class Totals {
     this.#add('mistake ', result.mistake ?? {})
     this.#add('fabric ', result.fabric ?? {})
     if (result.zoneOutages !== undefined) this.#add('', { zoneOutages: result.zoneOutages })
+    if (result.searches !== undefined) this.#add('', { searches: result.searches })
     for (const name of Object.keys(result.coverage)) {
       this.#seeds.set(name, (this.#seeds.get(name) ?? 0) + 1)
     }

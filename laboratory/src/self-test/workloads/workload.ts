@@ -262,7 +262,7 @@ export class Workload {
       key: key === undefined ? null : encoder.encode(key),
       value: encoder.encode(send.value),
       headers: plan.groups === undefined ? [] : [sequence % 3 === 2 ? unwanted : wanted],
-      timestampMs: this.clients[producer]!.host.wallMs(),
+      timestampMs: this.clients[producer]!.host.wallMs() + this.#timestampSkewMs(),
       partition,
       settled: (error, settledPartition, offset) => {
         // Ignore an outcome that arrives after the process has crashed.
@@ -271,6 +271,14 @@ export class Workload {
         this.#trace(`send.${send.outcome}`, producer, send, error)
       },
     })
+  }
+
+  /** Returns the amount by which a record's timestamp differs from the clock. A few records are far out of order. */
+  #timestampSkewMs(): number {
+    const { simulation, plan } = this.#cluster
+    if (plan.workload.searchEveryMs === undefined) return 0
+    const mostMs = simulation.random.integer('timestamp/far', 50) === 0 ? 3_000 : 300
+    return simulation.random.integer('timestamp/skew', 2 * mostMs + 1) - mostMs
   }
 
   #settle(

@@ -4,6 +4,7 @@
 // can compare them with what the cluster reports. It validates each reason against what senders, members and
 // the operator did, not against the cluster's own view. cluster/combined-witness.ts feeds the ledger.
 
+import { limits } from '@quorate/node/limits/limits'
 import { offsetsOf, type Ranges } from '@quorate/node/partition/cursors/offset-set'
 import type { CursorChange } from '@quorate/node/partition/parts/cursor-entry'
 import { EndAccount, type LoggedRecord, type PlannedGroup } from './end-account.ts'
@@ -266,6 +267,9 @@ export class EndLedger {
   }
 }
 
+/** The records of a fault plan cannot fill more pages of a cursor than this. */
+const pagesOfPlansMax = 100
+
 type Ending =
   | 'handled'
   | 'filtered'
@@ -316,7 +320,10 @@ function objectionTo(
     case 'parked':
       return asked.has('group-park') ? undefined : 'although nobody asked for that'
     case 'lost':
-      return 'although parking is far from its limit'
+      // Whether the cursor was full at that moment is not checked, because the ledger does not model its pages.
+      if (limits.scatteredPagesMax > pagesOfPlansMax)
+        return 'although parking is far from its limit'
+      return objectionTo('displaced', account, offset, { term, nowMs, decidedAfterMs })
     case 'unreadable':
       return 'although every batch can be read'
   }

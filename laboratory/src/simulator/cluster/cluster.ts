@@ -34,6 +34,7 @@ import { GroupWitness } from './group-witness.ts'
 import { GrowthWitness } from './growth-witness.ts'
 import { HeldWitness } from './held-witness.ts'
 import { KafkaWitness } from './kafka-witness.ts'
+import { plannedMemory } from './planned-memory.ts'
 import { dataFolder, type NodeDependencies, SimulatedNode } from './simulated-node.ts'
 import { SimulatedProbes } from './simulated-probes.ts'
 import type { Aim } from './targets.ts'
@@ -380,7 +381,9 @@ export class SimulatedCluster implements Aim {
     const third = backup ? this.backups.of(node, second) : second
     const zoned = this.plan.zones ? this.zones.of(node, third) : third
     const witness = kafka ? this.kafka.of(node, zoned) : zoned
-    const environment = { ...given, ...this.fabric?.node(node), ...(witness && { witness }) }
+    const memoryMeter = plannedMemory(this, node)
+    const added = { ...(witness && { witness }), ...(memoryMeter && { memoryMeter }) }
+    const environment = { ...given, ...this.fabric?.node(node), ...added }
     if (!this.traced) return environment
     const tell = (event: string, fields: object): void => this.trace(event, fields)
     return tracedEnvironment(node, environment, tell, () => this.simulation.nowMs)

@@ -56,6 +56,11 @@ export class SimulatedProbes {
     return new Map(this.#begun.get(node))
   }
 
+  /** True once the faults are over. */
+  get isStopped(): boolean {
+    return this.#stopped
+  }
+
   stop(): void {
     this.#stopped = true
   }

@@ -34,6 +34,7 @@ import {
 } from './plan-menu.ts'
 import { tameMistake } from './plan-mistake.ts'
 import { tameHeld } from './plan-senders.ts'
+import { type TableName, tableNames } from './plan-tables.ts'
 import { tameTimers } from './plan-timers.ts'
 import { tameUsers } from './plan-users.ts'
 import { type ProvokeSite, provokeSites, sitesOf } from './probe-table.ts'
@@ -138,7 +139,7 @@ const knobs =
   (plan: Plan): Plan => ({ ...plan, settings: { ...plan.settings, ...change } })
 
 const withoutWork =
-  (name: 'endsEveryMs' | 'remadeTopics' | 'producerSends') =>
+  (name: 'endsEveryMs' | 'remadeTopics' | 'producerSends' | 'searchEveryMs') =>
   (plan: Plan): Plan => {
     const { [name]: _, ...workload } = plan.workload
     return { ...plan, workload }
@@ -159,10 +160,17 @@ const without =
   }
 
 const withoutLimit =
-  (name: PlanLimitName) =>
+  (name: PlanLimitName | 'memoryShortMs') =>
   (plan: Plan): Plan => {
     const { [name]: limit, ...settings } = plan.settings
     return limit === undefined ? plan : { ...plan, settings }
+  }
+
+const withoutTable =
+  (name: TableName) =>
+  (plan: Plan): Plan => {
+    const { [name]: limit, ...tables } = plan.tables ?? {}
+    return limit === undefined ? plan : { ...plan, tables }
   }
 
 const onlyGroup =
@@ -243,6 +251,7 @@ const tamings: readonly ((plan: Plan) => Plan)[] = [
   withoutWork('endsEveryMs'),
   withoutWork('remadeTopics'),
   withoutWork('producerSends'),
+  withoutWork('searchEveryMs'),
   usualWallClock,
   work({ partitions: 1 }),
   work({ producers: 1 }),
@@ -250,6 +259,8 @@ const tamings: readonly ((plan: Plan) => Plan)[] = [
   work({ burst: 1 }),
   work({ valueBytes: 32 }),
   ...limitNames.map(withoutLimit),
+  withoutLimit('memoryShortMs'),
+  ...tableNames.map(withoutTable),
   knobs({ splitPerMille: splitsPerMille[0]! }),
   knobs(sizes[0]!),
   knobs(deliveries[0]!),

@@ -19,6 +19,7 @@ import { kafkaFields, type PlanKafka } from './plan-kafka.ts'
 import { limitFields, type PlanLimits } from './plan-limits.ts'
 import { mistakeFields, type PlanMistake } from './plan-mistake.ts'
 import { heldFields, type PlanHeld } from './plan-senders.ts'
+import { type PlanTables, tableFields } from './plan-tables.ts'
 import { type PlanTimers, timerFields } from './plan-timers.ts'
 import { type PlanUsers, userFields } from './plan-users.ts'
 import { type PlanZones, zoneFields } from './plan-zones.ts'
@@ -60,6 +61,11 @@ const settingFields = {
   /** The client retries a write that has had no answer for this long. */
   writeTimeoutMs: s.between(10, 60_000),
   deliveryTimeoutMs: s.between(10, 600_000),
+  /**
+   * If set, the nodes take turns at being so short of memory that delayed records are refused. Each turn lasts this
+   * long, and so does the pause after it.
+   */
+  memoryShortMs: s.optional(s.between(500, 60_000)),
   /** How many times faster than the simulated time all wall clocks run. Defaults to 1. */
   calendarSpeed: s.optional(s.between(1, 3_600)),
   /**
@@ -100,6 +106,11 @@ const workloadFields = {
   endsEveryMs: s.optional(s.between(1, 60_000)),
   /** The number of topics that are deleted and recreated while clients use them. Defaults to 0. */
   remadeTopics: s.optional(s.between(0, 10)),
+  /**
+   * If set, the records' timestamps are out of order, and a client searches by timestamp at this interval. Every
+   * answer is compared with the log.
+   */
+  searchEveryMs: s.optional(s.between(1, 60_000)),
   /** If set, each producer is replaced by a new one after this many sends. */
   producerSends: s.optional(s.between(1, 1_000_000)),
 }
@@ -169,6 +180,8 @@ const planFields = {
   zones: s.optional(section<PlanZones>(zoneFields)),
   /** An operator's mistake after all other checks. Defaults to none. */
   mistake: s.optional(section<PlanMistake>(mistakeFields)),
+  /** Smaller limits for the tables of all nodes. Defaults to none. */
+  tables: s.optional(section<PlanTables>(tableFields)),
   /** The value of the topic's `unsettled` option. */
   unsettled: s.optional(s.oneOf('keep', 'expire')),
 }

@@ -317,10 +317,10 @@ function hasNoRoom(
   { topicId }: ShardId,
   operations: readonly HeldOperation[],
 ): boolean {
-  return (
-    deadLetterIndexes.byTopicId.get(topicId)?.isFull === true &&
-    operations.some(({ kind }) => kind === 'hold')
-  )
+  const index = deadLetterIndexes.byTopicId.get(topicId)
+  if (index?.isFull !== true || !operations.some(({ kind }) => kind === 'hold')) return false
+  index.leadership.probe.reached('limit.dead-letters')
+  return true
 }
 
 /**

@@ -309,7 +309,7 @@ export class CompactionService implements LeaderService, Compactor {
   }
 
   *#compact(run: Run, config: TopicConfig): Task {
-    const { machine, clock } = this.#leadership
+    const { machine, clock, probe } = this.#leadership
     const { node, event, retire } = this.#dependencies
     const from = uncoveredFrom(machine)
     const stored = node.takeMap(this)
@@ -322,7 +322,10 @@ export class CompactionService implements LeaderService, Compactor {
       node.counts.readBytes += byteLength
     }
     const { level } = this.#dependencies
-    const pass = new CompactionPass({ leadership: this.#contextOf(run), level, keep, read }, map)
+    const pass = new CompactionPass(
+      { leadership: this.#contextOf(run), probe, level, keep, read },
+      map,
+    )
     yield* pass.extendMap(mappable.offset)
     const facts = this.#facts(config)
     this.#mapped = { logBytes: machine.logBytes, sizeBytes: neededBytesOf(machine) }

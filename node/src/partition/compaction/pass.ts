@@ -4,6 +4,7 @@
 import { allocate, batchHeaderBytes } from '@quorate/protocol'
 import { maxKafkaBatchBytes } from '@quorate/protocol/private'
 import { resultOf, type Task, waitFor } from '../../api/task.ts'
+import type { NodeProbe } from '../../observe/probes.ts'
 import { type ClusterLevel, sizeLevel } from '../../limits/level.ts'
 import { type StoredBatch, storedBatchesOf } from '../../storage/log/compound-entry.ts'
 import { readRange } from '../leader/kept-reads.ts'
@@ -20,6 +21,7 @@ import { RangeBuilder, type Survivors } from './range-builder.ts'
 export interface PassDependencies {
   /** Its `runLater` and `runPaced` drop their callbacks once the work has been abandoned. */
   readonly leadership: LogReading
+  readonly probe: NodeProbe
   readonly level: Pick<ClusterLevel, 'has'>
   /** Proposes a change, and returns once it has been copied into the log and there is room for another. */
   keep(change: KeepChange): Task
@@ -53,8 +55,11 @@ export class CompactionPass {
   /** Extends the map up to an offset, or until it is full or meets an obstacle. */
   *extendMap(to: number): Task {
     const map = this.#map
+    const { probe } = this.#dependencies
     const reached = yield* this.#walk(map.to, to, function* (records) {
-      return records.find((record) => !map.set(record, packedBytesOf(record)))?.offset
+      const refused = records.find((record) => !map.set(record, packedBytesOf(record)))
+      if (refused !== undefined) probe.reached('limit.key-map')
+      return refused?.offset
     })
     map.to = Math.max(map.to, reached)
   }

@@ -11,6 +11,7 @@ import {
   viewOf,
 } from '@quorate/protocol'
 import { required } from '../../observe/invariants.ts'
+import type { LimitProbe } from '../../observe/probes.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
 import { isReadable, writeChange } from '../parts/change-codec.ts'
@@ -55,7 +56,13 @@ export class CompoundDraft {
 
   /** True if the partition must not take more delayed records, because one of its nodes is short of memory. */
   get isMemoryShort(): boolean {
-    return this.#admission.isMemoryShort
+    return this.meets('limit.memory-short', this.#admission.isMemoryShort)
+  }
+
+  /** Returns `isReached`. If it is true, a simulation counts that this limit has refused something. */
+  meets(limit: LimitProbe, isReached: boolean): boolean {
+    if (isReached) this.#admission.probe.reached(limit)
+    return isReached
   }
 
   part<Kind extends Part>(kind: PartKind<Kind>): Kind {

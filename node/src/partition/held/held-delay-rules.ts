@@ -48,11 +48,11 @@ export function unlessDelayFits(
     return { error: 'QUORATE_HELD_FULL', detail: 'a node that stores it is short of memory' }
   const reserved = draft.part(heldDelays)
   const records = draft.part(delays).size + reserved.size
-  if (records >= limits.delayedRecordsMax)
+  if (draft.meets('limit.delayed-records', records >= limits.delayedRecordsMax))
     return { error: 'QUORATE_HELD_FULL', detail: `it has ${records} delayed records` }
   if (timer === undefined || reserved.holdsName(timerHash(timer))) return undefined
   const names = draft.part(timers).size + reserved.nameCount
-  if (names < limits.timersMax) return undefined
+  if (!draft.meets('limit.timers', names >= limits.timersMax)) return undefined
   return { error: 'QUORATE_HELD_FULL', detail: `it has ${names} timers` }
 }
 

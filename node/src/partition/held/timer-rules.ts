@@ -36,11 +36,13 @@ export function hasRoomFor(
   if (replaced === undefined) {
     if (draft.isMemoryShort) return false
     const reserved = draft.part(heldDelays)
-    if (records.size + reserved.size >= limits.delayedRecordsMax) return false
-    if (hash !== undefined && names.size + reserved.nameCount >= limits.timersMax) return false
+    const [delayed, named] = [records.size + reserved.size, names.size + reserved.nameCount]
+    if (draft.meets('limit.delayed-records', delayed >= limits.delayedRecordsMax)) return false
+    if (hash !== undefined && draft.meets('limit.timers', named >= limits.timersMax)) return false
   }
   const addedBytes = weightOf(batch) - (replaced === undefined ? 0 : weightOf(replaced))
-  return addedBytes <= 0 || heldBytesOf(draft) + addedBytes <= heldBytesMax(config)
+  if (addedBytes <= 0) return true
+  return !draft.meets('limit.held-bytes', heldBytesOf(draft) + addedBytes > heldBytesMax(config))
 }
 
 /** Stores a delayed record in the draft's open entry, and returns its number. It checks no limit. */

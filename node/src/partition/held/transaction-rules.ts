@@ -37,7 +37,7 @@ export function judgeCommit(
   const coordinator = draft.part(commits)
   const state = coordinator.stateOf(id)
   if (state !== 'open') return state
-  const refusal = unlessRemembered(id, coordinator)
+  const refusal = unlessRemembered(id, coordinator, draft)
   if (refusal !== undefined) return refusal
   if (others.length > 0 && !mayDecide()) return 'open'
   const settled = settle?.() ?? 'done'
@@ -90,7 +90,7 @@ export function judgeHold(
   const isExempt = cancels && hasRoomToCancel(draft)
   const refusal =
     unlessTopicOpen(draft) ??
-    unlessRemembered(id, table) ??
+    unlessRemembered(id, table, draft) ??
     unlessTransactionFits(id, draft) ??
     (isExempt ? undefined : held.delay && unlessDelayFits(held.delay, draft, table.passed.nowMs)) ??
     (isOnlyMove || isExempt ? undefined : unlessBytesFit(batch, draft, config))
@@ -128,7 +128,7 @@ export function judgeDrop(id: string, draft: CompoundDraft): TransactResult {
   const state = table.stateOf(id)
   if (state === 'unknown' && !table.passed.has(id)) {
     // The rollback may have arrived before the transaction's records, so store it in order to refuse them later.
-    const refusal = unlessRemembered(id, table)
+    const refusal = unlessRemembered(id, table, draft)
     if (refusal !== undefined) return refusal
   } else if (state !== 'open') return state
   draft.add({ kind: 'decide', id, commits: false })
@@ -177,7 +177,9 @@ export function unlessTopicOpen(draft: CompoundDraft): HoldRefusal | undefined {
 /** Returns an error if the transaction is new to this partition, and the partition has too many open ones. */
 export function unlessTransactionFits(id: string, draft: CompoundDraft): HoldRefusal | undefined {
   const table = draft.part(holds)
-  if (table.get(id) !== undefined || table.size < limits.openTransactionsMax) return undefined
+  if (table.get(id) !== undefined) return undefined
+  if (!draft.meets('limit.open-transactions', table.size >= limits.openTransactionsMax))
+    return undefined
   return fullOf(`it has ${table.size} open transactions`)
 }
 
@@ -188,7 +190,7 @@ export function unlessBytesFit(
   config: TopicConfig,
 ): HoldRefusal | undefined {
   const heldBytes = heldBytesOf(draft) + weightOf(batch)
-  if (heldBytes <= heldBytesMax(config)) return undefined
+  if (!draft.meets('limit.held-bytes', heldBytes > heldBytesMax(config))) return undefined
   return fullOf(`it would hold ${heldBytes} bytes, but the limit is ${heldBytesMax(config)}`)
 }
 
@@ -204,8 +206,9 @@ export function fullOf(detail: string): HoldRefusal {
 function unlessRemembered(
   id: string,
   { passed, remembered: others }: { readonly passed: PassedDeadlines; readonly remembered: number },
+  draft: CompoundDraft,
 ): TransactResult | undefined {
-  if (others >= limits.recentTransactionsMax)
+  if (draft.meets('limit.recent-transactions', others >= limits.recentTransactionsMax))
     return fullOf(`it remembers ${others} recent transactions`)
   const aheadMs = deadlineOf(id) - passed.nowMs
   if (aheadMs <= limits.deadlineAheadMsMax) return undefined

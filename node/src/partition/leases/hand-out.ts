@@ -330,7 +330,10 @@ export class HandOut {
     const context = this.#context
     const { leased } = this.leases
     // The results of all leased records must fit into one cursor entry, and a record in a cut takes twice the room.
-    if (leased + Math.min(leased, this.cuts.size) >= limits.leasedRecordsMax) return undefined
+    if (leased + Math.min(leased, this.cuts.size) >= limits.leasedRecordsMax) {
+      context.probe.reached('limit.leased-records')
+      return undefined
+    }
     if (context.writer.isFull(context.group.id) || this.#isTurnOver()) return undefined
     if (this.#rate?.admits() === false) return undefined
     return context.batches.at(this.window.offsetAt(place), this.reader)?.records

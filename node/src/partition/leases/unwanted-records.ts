@@ -81,7 +81,9 @@ export function endKindOf(cursor: Cursor, why: Unwanted): EndKind {
 /** Settles a filtered, expired or unreadable record with the next cursor entry, and counts it. */
 export function endUnwanted(context: GroupContext, why: Unwanted, offset: number): void {
   const progress = context.writer.progressOf(context.group.id)
-  if (context.isCounting) progress.ended.add(endKindOf(context.cursor, why), offset)
+  const kind = endKindOf(context.cursor, why)
+  if (kind === 'lost') context.probe.reached('limit.parked-pages')
+  if (context.isCounting) progress.ended.add(kind, offset)
   else progress.settled.push(offset)
   context.flow.passedOver += 1
   if (why !== 'expired') return

@@ -31,9 +31,11 @@ const inflatesTooFar = errorText(`undecodable: it inflates to more than ${maxBat
 
 /** Returns true if the cursor has reached a size limit, so that the group must not take on new records. */
 export function isCursorFull(cursor: Cursor): boolean {
+  if (cursor.failures.all.length >= limits.failingRecordsMax) return true
+  // The gaps of restores take pages too. If nothing else does, only new records can move the floor past them.
   return (
-    partlySettledPages(cursor) >= limits.partlySettledPagesMax ||
-    cursor.failures.all.length >= limits.failingRecordsMax
+    partlySettledPages(cursor) >= limits.partlySettledPagesMax &&
+    cursor.passed.floor < passedEnd(cursor)
   )
 }
 
@@ -139,12 +141,16 @@ export class WindowFiller {
   }
 
   #walkOn(): Walk {
-    const { cursor, endOffset, batches } = this.#context
+    const { cursor, endOffset, batches, probe } = this.#context
     const { passed, failures } = cursor
     // A full cursor must not grow, so scan only the offsets that it already covers. A new leader needs that
     // scan to find and deliver the records that fill the cursor.
     const known = Math.max(passedEnd(cursor), (failures.all.at(-1)?.offset ?? -1) + 1)
     const limit = isCursorFull(cursor) ? known : endOffset
+    if (limit <= this.#position && this.#position < endOffset) {
+      const isFailing = failures.all.length >= limits.failingRecordsMax
+      probe.reached(isFailing ? 'limit.failing-records' : 'limit.partly-settled-pages')
+    }
     const batch = this.#position < limit ? batches.at(this.#position, this.#reader) : undefined
     if (batch === undefined) return 'later'
     const end = Math.min(limit, stepEnd(batch, this.#position))

@@ -204,6 +204,7 @@ export class Pass {
     const { cursor, partition } = this.#group
     const most = Math.max(limits.scatteredPagesMax, scatteredPages(cursor))
     if (scatteredPages(after) <= most || this.#choice.isRange) return undefined
+    this.#led.leadership.probe.reached('limit.scattered-pages')
     return new QuorateError(
       'QUORATE_TOO_SCATTERED',
       `partition ${partition} of topic ${this.#order.topic}`,

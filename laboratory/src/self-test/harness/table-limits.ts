@@ -1,0 +1,36 @@
+// Applies the `tables` of a fault plan. The nodes of a simulation share one table of limits, which this file changes for
+// the length of a run. No other code sees the change, because a run is synchronous.
+import { limits } from '@quorate/node/limits/limits'
+import type { PlanTables, TableName } from '../../simulator/plan/plan-tables.ts'
+
+/**
+ * The tables that need not drain after the faults, because their entries wait for an operator or for a distant time.
+ * None of these limits is replicated, so it may change while the nodes run.
+ */
+const lasting: readonly TableName[] = [
+  'deadLetterBytesMax',
+  'delayedRecordsMax',
+  'timersMax',
+  'heldBytesMax',
+]
+
+export class TableLimits {
+  readonly #before: PlanTables
+
+  /** Lowers the limits until `restore` is called. */
+  constructor(tables: PlanTables = {}) {
+    const names = Object.keys(tables) as TableName[]
+    this.#before = Object.fromEntries(names.map((name) => [name, limits[name]]))
+    Object.assign(limits, tables)
+  }
+
+  /** Restores the limits of the tables that need not drain. The cluster must finish its work within the other limits. */
+  healed(): void {
+    for (const name of lasting)
+      Object.assign(limits, { [name]: this.#before[name] ?? limits[name] })
+  }
+
+  restore(): void {
+    Object.assign(limits, this.#before)
+  }
+}
