@@ -55,8 +55,8 @@ export class TimestampSearches {
     const earlier = this.#answered.splice(0)
     let open = 0
     const insist = (partition: number, timeMs: number): void =>
-      this.#ask(partition, timeMs, (isAnswered) => {
-        if (isAnswered) open -= 1
+      this.#ask(partition, timeMs, (isFinal) => {
+        if (isFinal) open -= 1
         else this.#workload.reader.host.setTimer(() => insist(partition, timeMs), askAgainMs)
       })
     for (const [partition, log] of logs.entries()) {
@@ -81,7 +81,7 @@ export class TimestampSearches {
     return this.#cluster.simulation.random.integer(`search/${purpose}`, bound)
   }
 
-  #ask(partition: number, timeMs: number, done: (isAnswered: boolean) => void): void {
+  #ask(partition: number, timeMs: number, done: (isFinal: boolean) => void): void {
     const { reader, sends } = this.#workload
     const ackedEnd = sends.reduce(
       (end, send) =>
@@ -91,9 +91,11 @@ export class TimestampSearches {
       0,
     )
     const body = { partition, at: { timeMs, byTimestamp: true } }
-    reader.call<OffsetsReply>('offsets', topicName, body, callOptions, (answer) => {
+    reader.call<OffsetsReply>('offsets', topicName, body, callOptions, (answer, error) => {
       if (answer !== undefined) this.#answered.push({ partition, timeMs, ackedEnd, answer })
-      done(answer !== undefined)
+      // A cluster that was formed at an earlier feature level keeps it while a node stays down.
+      const mayBeOld = this.#cluster.plan.settings.formedAtLevel !== undefined
+      done(answer !== undefined || (mayBeOld && error?.code === 'QUORATE_UNSUPPORTED'))
     })
   }
 
