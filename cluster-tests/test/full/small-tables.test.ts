@@ -43,8 +43,9 @@ test('each limit has a plan here', () => {
 
 test('about a quarter of the seeds from 2,000 on have small tables', () => {
   const count = (first: number): number =>
-    Array.from({ length: 100 }, (_, number) => planOfSeed(first + number)).filter(({ tables }) => tables)
-      .length
+    Array.from({ length: 100 }, (_, number) => planOfSeed(first + number)).filter(
+      ({ tables }) => tables,
+    ).length
   expect(count(1_900)).toBe(0)
   expect(count(2_000)).toBeGreaterThan(12)
 })

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { judgeSearch, type Search } from '../../src/self-test/checkers/search-rules.ts'
+import { type AnsweredSearch, judgeSearch } from '../../src/self-test/checkers/search-rules.ts'
 
 /** Retention has deleted the offsets below 10. */
 const log = [100, 500, 200, 600].map((timestampMs, at) => ({ offset: 10 + at, timestampMs }))
 
-test.each<[string, number, Search['answer'], string | undefined]>([
+test.each<[string, number, AnsweredSearch['answer'], string | undefined]>([
   ['the first match', 200, { offset: 11, timestampMs: 500 }, undefined],
   ['a match that was deleted later', 200, { offset: 3, timestampMs: 300 }, undefined],
   ['the end before a later match', 600, { offset: 13 }, undefined],

@@ -41,7 +41,7 @@ test('a step of the clock restarts the maintenance', () => {
   expect(maintained()).toBe(1)
 })
 
-test('any change of the metadata restarts the maintenance', () => {
+test('a change of another topic restarts the maintenance', () => {
   const { client, maintained } = idle(1)
   client.create('other', { partitions: 1 })
   expect(maintained()).toBe(2)

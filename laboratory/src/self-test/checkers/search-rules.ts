@@ -6,7 +6,7 @@ export interface StampedRecord {
   readonly timestampMs: number
 }
 
-export interface Search {
+export interface AnsweredSearch {
   readonly partition: number
   readonly timeMs: number
   /** One past the highest offset that had been acknowledged when the search began. */
@@ -16,7 +16,10 @@ export interface Search {
 }
 
 /** Returns what is wrong with the answer, or undefined if it is right. `log` is in the order of its offsets. */
-export function judgeSearch(search: Search, log: readonly StampedRecord[]): string | undefined {
+export function judgeSearch(
+  search: AnsweredSearch,
+  log: readonly StampedRecord[],
+): string | undefined {
   const wrong = objectionTo(search, log)
   const { partition, timeMs, answer } = search
   return (
@@ -25,7 +28,7 @@ export function judgeSearch(search: Search, log: readonly StampedRecord[]): stri
 }
 
 function objectionTo(
-  { timeMs, ackedEnd, answer }: Search,
+  { timeMs, ackedEnd, answer }: AnsweredSearch,
   log: readonly StampedRecord[],
 ): string | undefined {
   const first = log.find(({ timestampMs }) => timestampMs >= timeMs)

@@ -3,7 +3,7 @@
 import { decodeBatch, type OffsetsReply } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
-import { judgeSearch, type Search, type StampedRecord } from '../checkers/search-rules.ts'
+import { type AnsweredSearch, judgeSearch, type StampedRecord } from '../checkers/search-rules.ts'
 import type { Workload } from './workload.ts'
 
 const callOptions = { deadlineMs: 5_000, repeatable: true }
@@ -18,7 +18,7 @@ export class TimestampSearches {
   readonly #cluster: SimulatedCluster
   readonly #workload: Workload
   readonly #everyMs: number
-  readonly #answered: Search[] = []
+  readonly #answered: AnsweredSearch[] = []
   #isStopped = false
 
   constructor(cluster: SimulatedCluster, workload: Workload, everyMs: number) {
