@@ -69,7 +69,7 @@ test('a late heartbeat does not renew a claim that has ended', () => {
 test('a heartbeat renews no claim until its list has arrived', () => {
   const { leading, following, follower } = vouching()
   leading.claim(1)
-  leading.receive(following.receive({ ...leading.heartbeat(), claims: undefined }))
+  leading.receive(following.receive({ ...leading.heartbeat(), update: undefined }))
   expect(follower.status).toBe('withdrawn')
   following.receive(leading.heartbeat())
   expect(follower.status).toBe('vouched')
