@@ -78,7 +78,7 @@ export class Progress {
    * No further entries are read from disk while this many bytes are in flight. A node that catches up on many shards
    * drops the appends that it has no memory for, so each loss halves this window, as in TCP.
    */
-  readBackWindowBytes = Infinity
+  readBackWindowBytes: number = Infinity
   /** The last index of each append in flight, oldest first. `sizes` has the size of each in bytes. */
   private readonly lastIndexes: number[] = []
   private readonly sizes: number[] = []

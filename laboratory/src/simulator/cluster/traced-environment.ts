@@ -69,7 +69,7 @@ function itemText(item: MeshItem): string {
     }
     case 'node-heartbeat':
     case 'node-heartbeat-reply':
-      return `${item.type} v${item.version}${item.claims ? ` with ${item.claims.length} claims` : ''}`
+      return `${item.type} v${item.version}${item.update ? ` with ${item.update.claims.length} claims` : ''}`
     case 'message':
       return `${item.kind} ${item.bytes.byteLength} bytes`
   }
