@@ -237,7 +237,7 @@ export class PartitionLeader implements LeaderContext {
   /** Adds an entry that makes the replicas forget some segment ends, if they remember too many. */
   #thinRolls(run: EntryRun, admission: BatchAdmission): void {
     const thinTo = dueThinning(admission.rollCount)
-    if (thinTo === undefined || !admission.hasLevel(sizeLevel)) return
+    if (thinTo === undefined || this.handingOver || !admission.hasLevel(sizeLevel)) return
     const { index, offset, chain } = this.machine.logStart
     admission.appended(
       run.add(EntryType.logStart, encodeLogStart({ index, offset, chain, thinTo })),
