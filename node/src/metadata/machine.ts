@@ -11,7 +11,7 @@ import { LogProgress, type RollPoint, type SegmentRule } from '../replication/lo
 import { decodeLogStart, type LogStart } from '../replication/log-start.ts'
 import type { DesiredConfiguration, ReplicaPlace } from '../replication/places.ts'
 import { EntryType, type LogEntry, metadataShard, type ShardId } from '../storage/log/log-entry.ts'
-import { type MetadataCommand, decodeCommand } from './commands.ts'
+import { decodeCommand, type MetadataCommand } from './commands.ts'
 import { execute } from './execute.ts'
 import type { MetadataChange } from './execution.ts'
 import type { GroupRecord } from './group-record.ts'

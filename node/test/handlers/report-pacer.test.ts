@@ -3,7 +3,9 @@ import { expect, test } from 'vitest'
 import { turnMs } from '../../src/access/time-shares.ts'
 import { runTask } from '../../src/api/task.ts'
 import { pacedReportsMax, ReportPacer } from '../../src/handlers/common/report-pacer.ts'
-import { mapInSteps } from '../../src/text/steps.ts'
+import type { MeteredReplica } from '../../src/partition/activity/replica-meter.ts'
+import { finished, mapInSteps } from '../../src/text/steps.ts'
+import { noGroups } from '../partition/no-groups.ts'
 
 function rig() {
   const turns: (() => void)[] = []
@@ -11,10 +13,10 @@ function rig() {
   const host = { monotonicMs: () => state.nowMs, nextTurn: (run: () => void) => turns.push(run) }
   const pacer = new ReportPacer(host)
   /** Starts a report whose steps take a millisecond each. */
-  const start = (steps: number): void => {
+  const start = (steps: number, timeoutMs = Number.POSITIVE_INFINITY): void => {
     const work = mapInSteps(Array(steps).fill(0), () => state.nowMs++)
     const scope = { host: { ...host, after: () => {} }, failed: expect.unreachable as () => void }
-    runTask(scope, pacer.paced(work), () => state.ended++)
+    runTask(scope, pacer.paced(work, timeoutMs), () => state.ended++)
   }
   /** Runs turns until no work is left, and returns the duration of the longest. */
   const drain = (): number => {
@@ -45,6 +47,26 @@ test('a report gets a third of the time of a busy node', () => {
     for (const turn of turns.splice(0)) turn()
   }
   expect(state.nowMs).toBeLessThan(320)
+})
+
+test('a report ends within its timeout even if each turn takes 100 ms', () => {
+  const { state, start, turns } = rig()
+  start(100, 500)
+  while (state.ended === 0) {
+    state.nowMs += 100
+    for (const turn of turns.splice(0)) turn()
+  }
+  expect(state.nowMs).toBeLessThan(500)
+})
+
+test('a replica that stops between two steps is not reported', () => {
+  const { history } = noGroups()
+  const open = (partition: number) => history.open({ topicId: 1, partition }, {} as MeteredReplica)
+  const meters = [0, 1, 2].map(open)
+  const steps = history.readOpen(meters, ({ shard }) => shard.partition)
+  steps.next()
+  history.close(meters[1]!)
+  expect(finished(steps)).toEqual([0, 2])
 })
 
 test('reports that arrive together share the time of one turn', () => {

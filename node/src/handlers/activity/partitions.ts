@@ -85,7 +85,8 @@ function* handlePartitions(
   let found = yield* shares.unhurried(request.caller, survey(context, answers, older, wanted))
   if (isBrief && found.hasDoubt) {
     const whole = yield* askNodes(context, replicaRowsMethod, {}, [...answers.keys()])
-    found = yield* shares.unhurried(request.caller, survey(context, whole.answers, older, wanted))
+    const latest = new Map([...answers, ...whole.answers])
+    found = yield* shares.unhurried(request.caller, survey(context, latest, older, wanted))
   }
   const partitions = firstWithin(found.summaries, limits.pageBytesMax, bytesAtMost)
   const last = partitions.at(-1)

@@ -6,7 +6,7 @@ import type { RaftInspection } from '@quorate/raft'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ReplicaMeter } from '../../partition/activity/replica-meter.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
-import { mapInSteps, type Steps } from '../../text/steps.ts'
+import type { Steps } from '../../text/steps.ts'
 import type { Needs } from '../common/context.ts'
 import { servedInSteps } from '../common/peer-calls.ts'
 import { liveTimeoutMs } from './ask-nodes.ts'
@@ -59,7 +59,7 @@ export const replicaRowsMethod: PeerMethod<RowsRequest, readonly ReplicaRow[], C
   request: requestSchema,
   reply: s.list(rowSchema),
   timeoutMs: liveTimeoutMs,
-  serve: servedInSteps(rowsHere),
+  serve: servedInSteps(rowsHere, liveTimeoutMs),
 }
 
 function* rowsHere(
@@ -67,13 +67,13 @@ function* rowsHere(
   { topicId, page }: RowsRequest,
 ): Steps<ReplicaRow[]> {
   const all = topicId === undefined ? [...history.meters()] : history.metersOf(topicId)
-  if (page === undefined) return yield* mapInSteps(all, rowOf)
+  if (page === undefined) return yield* history.readOpen(all, rowOf)
   const ranges = new Map(page.map((range) => [range[0], range]))
   const isInPage = ({ topicId: id, partition }: ShardId): boolean => {
     const range = ranges.get(id)
     return range !== undefined && partition >= range[1] && partition <= range[2]
   }
-  const rows = yield* mapInSteps(
+  const rows = yield* history.readOpen(
     all.filter(({ shard }) => isInPage(shard)),
     rowOf,
   )

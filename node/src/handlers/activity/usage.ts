@@ -56,7 +56,7 @@ const usageMethod: PeerMethod<ValueOf<typeof wantedSchema>, Answer, Context> = {
       sections: history.ofTopic(topicId, intervals),
     }))
     return { measured: history.measuredIn(intervals), topics }
-  }),
+  }, liveTimeoutMs),
 }
 
 function replicaUsage({ shard, replica }: ReplicaMeter): ReplicaUsage | [] {

@@ -91,11 +91,15 @@ export function servedBy<Body, Reply, Context extends Needs<'host'>>(
   }
 }
 
-/** Works like `servedBy` for a computation that visits many replicas, and must not block the event loop. */
+/**
+ * Works like `servedBy` for a computation that visits many replicas, and must not block the event loop. Pass the
+ * method's `timeoutMs` if it has one.
+ */
 export function servedInSteps<Body, Reply, Context extends Needs<'host' | 'reports'>>(
   steps: (context: Context, body: Body) => Steps<Reply>,
+  timeoutMs?: number,
 ): PeerMethod<Body, Reply, Context>['serve'] {
-  return servedBy((context, body) => context.reports.paced(steps(context, body)))
+  return servedBy((context, body) => context.reports.paced(steps(context, body), timeoutMs))
 }
 
 function* caught<Reply>(scope: TaskScope, task: Task<Reply>): Task<CallResult<Reply>> {

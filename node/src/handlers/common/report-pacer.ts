@@ -5,6 +5,7 @@
 import type { Host } from '@quorate/actors'
 import { type Payer, TimeShares } from '../../access/time-shares.ts'
 import type { Task } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
 import { finished, type Steps } from '../../text/steps.ts'
 
 /** A peer request does not say who has asked, so all reports have one account. */
@@ -12,27 +13,42 @@ const allReports: Payer = { login: undefined, door: 'mesh', peer: 'all reports' 
 /** Further reports are not paced. That bounds the queue, and slows down the nodes that ask. */
 export const pacedReportsMax = 32
 
+type ReportHost = Pick<Host, 'monotonicMs' | 'nextTurn'>
+
 export class ReportPacer {
+  readonly #host: ReportHost
   readonly #shares: TimeShares
   #unfinished = 0
 
-  constructor(host: Pick<Host, 'monotonicMs' | 'nextTurn'>) {
+  constructor(host: ReportHost) {
+    this.#host = host
     this.#shares = new TimeShares(host)
   }
 
-  /** Takes the steps as time allows, and returns their result. Even the first step waits if the turn is spent. */
-  *paced<Result>(steps: Steps<Result>): Task<Result> {
+  /**
+   * Takes the steps as time allows, and returns their result. Even the first step waits if the turn is spent. After a
+   * quarter of the `timeoutMs` of the node that has asked, the remaining steps are taken at once.
+   */
+  *paced<Result>(
+    steps: Steps<Result>,
+    timeoutMs: number = limits.peerQuestionTimeoutMs,
+  ): Task<Result> {
     if (this.#unfinished >= pacedReportsMax) return finished(steps)
     this.#unfinished += 1
     try {
-      return yield* this.#shares.unhurried(allReports, afterPause(steps))
+      const dueMs = this.#host.monotonicMs() + timeoutMs / 4
+      return yield* this.#shares.unhurried(allReports, this.#pausingUntil(dueMs, steps))
     } finally {
       this.#unfinished -= 1
     }
   }
-}
 
-function* afterPause<Result>(steps: Steps<Result>): Steps<Result> {
-  yield
-  return yield* steps
+  *#pausingUntil<Result>(dueMs: number, steps: Steps<Result>): Steps<Result> {
+    for (;;) {
+      yield
+      if (this.#host.monotonicMs() >= dueMs) return finished(steps)
+      const step = steps.next()
+      if (step.done) return step.value
+    }
+  }
 }

@@ -10,7 +10,6 @@ import { all, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
 import type { ReplicaPlace } from '../../replication/places.ts'
-import { mapInSteps } from '../../text/steps.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { leaderHint, nodeAddresses } from '../common/leaders.ts'
 import { catchUp } from '../common/metadata.ts'
@@ -63,9 +62,13 @@ const describeMethod: PeerMethod<
     const length = Math.min(partitions, limits.partitionsPerTopicMax)
     const unread = new Set(Array.from({ length }, (_, partition) => partition))
     const meters = context.history.metersOf(topicId)
-    const running = meters.filter(({ shard }) => unread.delete(shard.partition))
-    const steps = mapInSteps(running, ({ replica }): ReplicaReport => replica.describe())
+    const running = meters.filter(({ shard }) => unread.has(shard.partition))
+    const steps = context.history.readOpen(
+      running,
+      ({ replica }): ReplicaReport => replica.describe(),
+    )
     const read = yield* context.reports.paced(steps)
+    for (const { partition } of read) unread.delete(partition)
     // An actor that is about to start or restart has no meter yet, and answers once it runs.
     const asked = Array.from(unread, (partition) =>
       waitFor<ReplicaReport | undefined>((respond) => {

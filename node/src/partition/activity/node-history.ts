@@ -7,6 +7,7 @@ import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { Histogram } from '../../observe/histogram.ts'
 import { coarseSteps, type SampleInterval, stepAt, TimeSeries } from '../../observe/time-series.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
+import type { Steps } from '../../text/steps.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import {
   endOffsetsMax,
@@ -107,6 +108,19 @@ export class NodeHistory {
 
   metersOf(topicId: number): ReplicaMeter[] {
     return [...this.#meters].filter(({ shard }) => shard.topicId === topicId)
+  }
+
+  /** Reads one meter in each step. It skips those that were closed meanwhile, because they keep their last role. */
+  *readOpen<Value>(
+    meters: readonly ReplicaMeter[],
+    read: (meter: ReplicaMeter) => Value,
+  ): Steps<Value[]> {
+    const values: Value[] = []
+    for (const meter of meters) {
+      if (this.#meters.has(meter)) values.push(read(meter))
+      yield
+    }
+    return values
   }
 
   /** Takes a sample if a step has ended. It must be called several times in each step. */
