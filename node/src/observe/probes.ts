@@ -79,6 +79,7 @@ export const nodeProbes = {
     'replica.election-waits': 'a replica that has timed out is queued before it may campaign',
     'replica.idle-early': 'a replica without work stops its maintenance although it was just used',
     'replica.apply-later': 'committed entries are applied a turn later',
+    'replica.apply-step-short': 'a step of applying ends after one entry',
     'replica.checkpoint-now': 'a checkpoint is taken after a few entries',
     'replica.snapshot-instead':
       'a peer gets the snapshot at log start although the entries are there',

@@ -22,6 +22,7 @@ import type { ReplicaMeter } from './activity/replica-meter.ts'
 import { retirableRoll } from './compaction/pass-plan.ts'
 import { heldBytesOf } from './held/held-bytes.ts'
 import type { LeaderAddress } from './leader/leader-service.ts'
+import type { Pacer } from './leader/pacer.ts'
 import { type ApplyResult, PartitionMachine } from './machine/machine.ts'
 import { PartitionLeader } from './partition-leader.ts'
 import { type PartitionMessage, refuse, type ServedCommand } from './partition-message.ts'
@@ -75,6 +76,11 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
       compactedIndex: retirableRoll(machine).index,
       deletedBelow: shared.pins.deletedBelow(shard, machine),
     }
+  }
+
+  /** A serving leader is not paced, because writes wait for it, and admission limits its backlog. */
+  get pacer(): Pacer | undefined {
+    return this.leading ? undefined : this.#options.shared.pacer
   }
 
   started(context: ActorContext<PartitionMessage>): void {

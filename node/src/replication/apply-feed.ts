@@ -1,6 +1,6 @@
 // Feeds the committed entries of one log to its state machine, in order and each exactly once. Entries that are in
 // memory are applied synchronously, and entries that must be read from disk asynchronously. raft-host.ts tells the
-// feed what is committed.
+// feed what is committed. A backlog is applied in steps of bounded work, so that it does not block the event loop.
 import { QuorateError } from '@quorate/protocol'
 import type { NodeProbe } from '../observe/probes.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
@@ -10,9 +10,14 @@ const applyBytesMax = 4 * 1024 * 1024
 
 export interface FeedOwner {
   readonly probe: NodeProbe
-  /** Applies consecutive entries that start at `applied + 1`. Returns false to stop the feed. */
-  apply(entries: readonly LogEntry[]): boolean
-  completeLater(completion: AppliedRead): void
+  /**
+   * Applies one step's worth of consecutive entries, which start at `applied + 1`, and returns their number. Returning 0
+   * stops the feed.
+   */
+  apply(entries: readonly LogEntry[]): number
+  /** Called with the entries of a step, once `applied` includes them. Returns false to stop the feed. */
+  applied(entries: readonly LogEntry[]): boolean
+  completeLater(completion: FeedCompletion): void
   /** Called when committed entries cannot be read although no damage is known there. */
   failed(reason: string): void
 }
@@ -25,6 +30,11 @@ export interface AppliedRead {
   readonly entries: readonly LogEntry[]
 }
 
+export type FeedCompletion =
+  | AppliedRead
+  /** The next step of a backlog. The owner may delay it, so that other work runs first. */
+  | { readonly kind: 'apply-more'; readonly epoch: number }
+
 export class ApplyFeed {
   readonly #key: string
   readonly #log: ShardLog
@@ -32,7 +42,10 @@ export class ApplyFeed {
   /** Invariant: #applied ≤ #commit ≤ log.lastIndex. */
   #applied: number
   #commit: number
-  #reading = false
+  /** True while the feed waits for a completion, which is a disk read or the next step of a backlog. */
+  #isWaiting = false
+  /** The maximum number of entries to read for a step. It follows what the owner applies, so that few are read twice. */
+  #entriesMax = Number.POSITIVE_INFINITY
   /** The index of the last entry that the current disk read has requested. */
   #readThrough = 0
   /** Incremented when the log is reset, so that the result of a read from the old log is ignored. */
@@ -69,23 +82,28 @@ export class ApplyFeed {
     this.#applied = index
     this.#commit = Math.max(this.#commit, index)
     this.#epoch += 1
-    this.#reading = false
+    this.#isWaiting = false
   }
 
-  /** Applies the entries that were read from disk, and then any further committed entries. */
-  read({ epoch, error, entries }: AppliedRead): void {
-    if (epoch !== this.#epoch) {
+  /** Applies the next step: the entries that were read from disk, or the next part of a backlog. */
+  complete(completion: FeedCompletion): void {
+    if (completion.epoch !== this.#epoch) {
       this.#owner.probe.reached('replica.apply-read-outdated')
       return
     }
-    this.#reading = false
+    this.#isWaiting = false
     if (this.isPaused) return
-    if (error === undefined) this.#apply(entries)
+    if (completion.kind === 'apply-more') this.run()
+    else if (completion.error === undefined) this.#apply(completion.entries)
+    else this.#readFailed(completion.error)
+  }
+
+  #readFailed(error: Error): void {
     // The read failed because no file descriptor was free. The next maintenance tick retries it.
-    else if (error instanceof QuorateError && error.code === 'QUORATE_OVERLOADED') return
+    if (error instanceof QuorateError && error.code === 'QUORATE_OVERLOADED') return
     // If the read found damage, the log now has a hole: the entries before it are read again, and the rest
     // after the repair. Any other error stops the feed.
-    else if (this.#readable >= this.#readThrough) {
+    if (this.#readable >= this.#readThrough) {
       this.#stopped = true
       this.#owner.failed(error.message)
     }
@@ -97,30 +115,28 @@ export class ApplyFeed {
     return Math.min(this.#commit, this.#log.cleanThrough)
   }
 
-  /** Applies the committed entries that are in memory, and starts a read if the next ones are on disk. */
+  /** Applies one step of the committed entries if they are in memory, and otherwise starts to read them from disk. */
   run(): void {
-    if (this.isPaused) return
-    while (!this.#reading && !this.#stopped && this.#applied < this.#readable) {
-      this.#reading = true
-      const epoch = this.#epoch
-      const readThrough = this.#readable
-      this.#readThrough = readThrough
-      let inline = true
-      let ready: readonly LogEntry[] | undefined
-      this.#log.read(
-        { index: this.#applied + 1 },
-        { index: readThrough, bytes: applyBytesMax },
-        (error, _previous, entries) => {
-          const isNow = inline && !this.#owner.probe.provoke('replica.apply-later')
-          if (isNow && error === undefined) ready = entries
-          else this.#owner.completeLater({ kind: 'apply', epoch, error, entries })
-        },
-      )
-      inline = false
-      if (ready === undefined) return
-      this.#reading = false
-      this.#apply(ready)
-    }
+    if (this.isPaused || this.#isWaiting || this.#stopped || this.#applied >= this.#readable) return
+    this.#isWaiting = true
+    const epoch = this.#epoch
+    const readThrough = Math.min(this.#readable, this.#applied + this.#entriesMax)
+    this.#readThrough = readThrough
+    let inline = true
+    let ready: readonly LogEntry[] | undefined
+    this.#log.read(
+      { index: this.#applied + 1 },
+      { index: readThrough, bytes: applyBytesMax },
+      (error, _previous, entries) => {
+        const isNow = inline && !this.#owner.probe.provoke('replica.apply-later')
+        if (isNow && error === undefined) ready = entries
+        else this.#owner.completeLater({ kind: 'apply', epoch, error, entries })
+      },
+    )
+    inline = false
+    if (ready === undefined) return
+    this.#isWaiting = false
+    this.#apply(ready)
   }
 
   #apply(entries: readonly LogEntry[]): void {
@@ -136,7 +152,13 @@ export class ApplyFeed {
       const state = `applied ${this.#applied}, commit ${this.#commit}`
       throw new Error(`${this.#key}: read the unexpected entries ${read} (${state})`)
     }
-    this.#applied = last.index
-    this.#stopped = !this.#owner.apply(entries)
+    const count = this.#owner.apply(entries)
+    const isCut = count < entries.length
+    this.#applied += count
+    this.#entriesMax = isCut ? count : Math.max(this.#entriesMax, 2 * count)
+    this.#stopped = count === 0 || !this.#owner.applied(isCut ? entries.slice(0, count) : entries)
+    if (this.#stopped || this.#applied >= this.#readable) return
+    this.#isWaiting = true
+    this.#owner.completeLater({ kind: 'apply-more', epoch: this.#epoch })
   }
 }

@@ -29,7 +29,7 @@ import {
   shardKey,
 } from '../storage/log/log-entry.ts'
 import type { RecoveredShard, ShardLog, Storage } from '../storage/storage.ts'
-import { type AppliedRead, ApplyFeed, type FeedOwner } from './apply-feed.ts'
+import { ApplyFeed, type FeedCompletion, type FeedOwner } from './apply-feed.ts'
 import { EntryRun, firstDamage, heldBy } from './entry-run.ts'
 import { HostTimer } from './host-timer.ts'
 import { LogClock } from './log-clock.ts'
@@ -153,14 +153,15 @@ export class RaftHost {
   #feedFrom(applied: number, commit: number): ApplyFeed {
     const owner: FeedOwner = {
       probe: this.#options.probe,
-      apply: (entries) => this.#apply(entries),
+      apply: (entries) => this.#owner.apply(entries),
+      applied: (entries) => this.#applied(entries),
       completeLater: (completion) => this.#owner.completeLater(completion),
       failed: (reason) => this.halt(reason),
     }
     return new ApplyFeed(this.#key, this.log, owner, applied, commit)
   }
 
-  /** Applies the entries that are already known to be committed, and starts the timer. */
+  /** Begins to apply the entries that are already known to be committed, and starts the timer. */
   start(): void {
     this.#feedOn(undefined)
     this.#timer.arm()
@@ -335,6 +336,7 @@ export class RaftHost {
         this.halt(completion.error.message)
         return
       case 'apply':
+      case 'apply-more':
         this.#feedOn(completion)
         return
     }
@@ -379,13 +381,13 @@ export class RaftHost {
     if (!this.#halted) this.#feedOn(undefined)
   }
 
-  /** Applies the entries in `read`, if a disk read has just finished, and then any further committed entries. */
-  #feedOn(read: AppliedRead | undefined): void {
+  /** Applies the next step of the committed entries. */
+  #feedOn(completion: FeedCompletion | undefined): void {
     this.#enter()
     this.#hasDeferred = false
     try {
-      if (read === undefined) this.#feed.run()
-      else this.#feed.read(read)
+      if (completion === undefined) this.#feed.run()
+      else this.#feed.complete(completion)
     } catch (error) {
       this.#defect = error
       throw error
@@ -557,9 +559,9 @@ export class RaftHost {
     this.#owner.roleChanged(role, term, leader)
   }
 
-  #apply(entries: readonly LogEntry[]): boolean {
+  #applied(entries: readonly LogEntry[]): boolean {
     this.#deferredBytes = 0
-    this.#owner.apply(entries)
+    this.#owner.applied(entries)
     if (this.#halted) return false
     const { index } = entries.at(-1)!
     // `log.commit` must follow the owner's `apply`, because applying the entries determines where segments end.

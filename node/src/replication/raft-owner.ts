@@ -7,7 +7,7 @@ import type { LogFields } from '../observe/log.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { RecoveredShard, Storage } from '../storage/storage.ts'
-import type { AppliedRead } from './apply-feed.ts'
+import type { FeedCompletion } from './apply-feed.ts'
 import type { ElectionQueue } from './election-queue.ts'
 import type { ClusterTime } from './log-clock.ts'
 import type { NodeLiveness } from './node-liveness.ts'
@@ -22,11 +22,16 @@ export type HostCompletion =
   /** The result of an operation that the Raft core requested, to be passed to the core as an input. */
   | { readonly kind: 'input'; readonly input: RaftInput<LogEntry> }
   | { readonly kind: 'failed'; readonly error: Error }
-  | AppliedRead
+  | FeedCompletion
 
 export interface RaftHostOwner {
-  /** Applies committed entries in index order. A host passes each index only once. */
-  apply(entries: readonly LogEntry[]): void
+  /**
+   * Applies committed entries in index order, and returns how many. It may stop early to limit its work, and then gets
+   * the others again later. It returns 0 only if it has halted the host.
+   */
+  apply(entries: readonly LogEntry[]): number
+  /** Called with the entries that `apply` has just applied, once the host's `applied` includes them. */
+  applied(entries: readonly LogEntry[]): void
   roleChanged(role: Role, term: number, leader: ReplicaId): void
   readReady(readId: number, index: number): void
   readRefused(readId: number): void

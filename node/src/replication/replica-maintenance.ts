@@ -50,7 +50,11 @@ export interface MaintenanceOptions {
   preferred(): ReplicaId | undefined
 }
 
-export type MaintainedMachine = RetentionInput['machine'] & { readonly applied: LogPoint }
+export type MaintainedMachine = RetentionInput['machine'] & {
+  readonly applied: LogPoint
+  /** The size of the state after the last entry. A machine needs it only if a small entry can remove many rows. */
+  readonly stateBytes?: number
+}
 
 export interface LeaderWork {
   readonly monotonicMs: number

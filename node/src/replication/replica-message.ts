@@ -34,7 +34,7 @@ export type ReplicaMessage =
   | { readonly type: 'members' }
   /** Storage found damage in the log. */
   | { readonly type: 'holes' }
-  /** Runs a step of a repair inside the replica's actor, after a peer or storage has answered or a timer has fired. */
+  /** Runs a step of a repair or a replay inside the replica's actor, after a peer or storage has answered or a timer has fired. */
   | { readonly type: 'repair'; readonly incarnation: number; run(): void }
   /** The node's process is gone or, with `isSilent`, it only does not answer. */
   | { readonly type: 'connection-lost'; readonly node: string; readonly isSilent?: boolean }

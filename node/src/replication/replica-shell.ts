@@ -6,7 +6,7 @@ import { QuorateError } from '@quorate/protocol'
 import type { Configuration, ReplicaId, Role } from '@quorate/raft'
 import { limits } from '../limits/limits.ts'
 import type { WorkName } from '../observe/background-work.ts'
-import type { LogEntry, ShardKey } from '../storage/log/log-entry.ts'
+import { EntryType, type LogEntry, type ShardKey } from '../storage/log/log-entry.ts'
 import type { ShardLog } from '../storage/log/log-view.ts'
 import type { RecoveredShard } from '../storage/storage.ts'
 import { AwaitedReplicas } from './awaited-replicas.ts'
@@ -28,6 +28,14 @@ import { MachineBuilder, type StateSink } from './state-intake.ts'
  * waiting replies from peers are handled before any timeout is checked.
  */
 const lateMs = 5
+
+/**
+ * A step of applying ends once it has done this much work, which takes up to about 20 ms. Work is counted in bytes, so
+ * that it is deterministic: the payload that the machine must decode, the state that it removes, and a fixed amount for
+ * each entry.
+ */
+const stepWorkMax = 256 * 1024
+const entryWork = 64
 
 export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHostOwner {
   readonly event: TellEvent
@@ -254,7 +262,8 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
         return
       case 'completion':
         if (message.incarnation !== this.#context.incarnation) return
-        host.complete(message.completion)
+        if (message.completion.kind === 'apply-more') this.#applyMore(host, message.completion)
+        else host.complete(message.completion)
         maintenance.stored()
         return
       case 'checkpoint-saved':
@@ -295,6 +304,14 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
         host.connectionLost(message.node, message.isSilent)
         return
     }
+  }
+
+  #applyMore(host: RaftHost, completion: HostCompletion): void {
+    const { self, incarnation } = this.#context
+    const { pacer } = this.#owner
+    const step = (): void => host.complete(completion)
+    if (pacer === undefined) step()
+    else pacer.run(step, (run) => self.reply({ type: 'repair', incarnation, run }))
   }
 
   /** Restarts the periodic maintenance, because the replica has got a message. */
@@ -383,13 +400,26 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     this.#owner.proposed(entry)
   }
 
-  apply(entries: readonly LogEntry[]): void {
-    const { history } = this.#options
-    for (const entry of entries) {
+  apply(entries: readonly LogEntry[]): number {
+    const { history, probe } = this.#options
+    const machine = this.#machine!
+    const isShort = entries.length > 1 && probe.provoke('replica.apply-step-short')
+    let workLeft = isShort ? 1 : stepWorkMax
+    let count = 0
+    for (; count < entries.length && workLeft > 0; count += 1) {
+      const entry = entries[count]!
+      const stateBytes = machine.stateBytes ?? 0
       history.applying(entry.index)
-      if (!this.#applyOne(entry)) return
+      if (!this.#applyOne(entry)) return 0
+      // A machine reads only the header of a plain batch.
+      const decodedBytes = entry.type === EntryType.records ? 0 : entry.payload.byteLength
+      workLeft -= entryWork + decodedBytes + Math.max(0, stateBytes - (machine.stateBytes ?? 0))
     }
     history.applied()
+    return count
+  }
+
+  applied(entries: readonly LogEntry[]): void {
     this.#maintenance!.runApplied()
     this.#owner.applied(entries)
     // A new leader continues any membership change that its predecessor left unfinished.

@@ -55,12 +55,14 @@ export interface ShellOwner<Machine>
   readonly checkpointEntries: number
   /** Called with a machine that was recovered or built from a snapshot, before any entry is applied to it. */
   restored?(machine: Machine): void
-  /** Called when the replica has started, and has applied the committed entries that were in memory. */
+  /** Called when the replica has started. It may still have committed entries to apply. */
   begun(host: RaftHost): void
   /** Applies one entry. Throws MachineDisagreement if the replica must halt. */
   applyEntry(machine: Machine, entry: LogEntry): AppliedFiles
   /** Called after each batch of entries is applied. */
   applied(entries: readonly LogEntry[]): void
+  /** Spreads the steps of a long replay over the turns of the event loop. If it is absent, they follow each other at once. */
+  readonly pacer?: { run(step: () => void, later: (run: () => void) => void): void } | undefined
   /** Called periodically on every replica. If the replica leads, the owner should call `maintenance.lead`. */
   maintained(maintenance: ReplicaMaintenance): void
   /**

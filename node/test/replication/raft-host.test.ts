@@ -30,7 +30,9 @@ class Rig implements RaftHostOwner {
   readonly host: RaftHost
   readonly nodes = nodesOf(1, 2, 3)
   readonly sent: { readonly to: string; readonly message: RaftMessage<LogEntry> }[] = []
-  readonly applied: number[] = []
+  /** The indexes that were applied. */
+  readonly indexes: number[] = []
+  stepEntries = Number.POSITIVE_INFINITY
   readonly roles: string[] = []
   readonly reads: string[] = []
   readonly halts: string[] = []
@@ -79,8 +81,11 @@ class Rig implements RaftHostOwner {
     this.host.start()
   }
 
-  apply(entries: readonly LogEntry[]): void {
-    for (const { index } of entries) this.applied.push(index)
+  apply(entries: readonly LogEntry[]): number {
+    return Math.min(entries.length, this.stepEntries)
+  }
+  applied(entries: readonly LogEntry[]): void {
+    for (const { index } of entries) this.indexes.push(index)
     this.steps.push(`apply ${entries[0]!.index}..${entries.at(-1)!.index}`)
     this.inApply?.()
   }
@@ -189,7 +194,7 @@ describe('a host that leads', () => {
     expect(rig.fake.log.entries.map(({ type, term }) => [type, term])).toEqual([
       [EntryType.termStart, 1],
     ])
-    expect(rig.applied).toEqual([1])
+    expect(rig.indexes).toEqual([1])
     expect(rig.host.commit).toBe(1)
   })
 
@@ -201,9 +206,9 @@ describe('a host that leads', () => {
     for (const completion of rig.completions.splice(0)) rig.host.complete(completion)
     expect(rig.fake.waiting).toHaveLength(1)
     expect(rig.host.role).toBe('leader')
-    expect(rig.applied).toEqual([])
+    expect(rig.indexes).toEqual([])
     rig.settle()
-    expect(rig.applied).toEqual([1])
+    expect(rig.indexes).toEqual([1])
   })
 
   test('stamps log time that never goes back, whatever its wall clock does', () => {
@@ -321,7 +326,7 @@ describe('a host that follows', () => {
     rig.append(1, built(2).entries, 2)
     expect(rig.sent).toEqual([])
     // Committed by a quorum elsewhere: applying does not wait for the own disk.
-    expect(rig.applied).toEqual([1, 2])
+    expect(rig.indexes).toEqual([1, 2])
     rig.settle()
     expect(rig.sent).toMatchObject([
       { to: 'n2', message: { success: true, match: 2, session: 77 } },
@@ -341,19 +346,19 @@ describe('a host that follows', () => {
     expect(rig.damaged.at(-1)).toBe('2: batch CRC at index 2')
     expect(rig.host.log.lastIndex).toBe(1)
     rig.append(1, [second!], 2)
-    expect(rig.applied).toEqual([1, 2])
+    expect(rig.indexes).toEqual([1, 2])
   })
 
   test('applies in order across reads that come later, each entry once', () => {
     const builder = built(6)
     const rig = new Rig(three, onDisk(builder, 2))
-    expect(rig.applied).toEqual([])
+    expect(rig.indexes).toEqual([])
     expect(rig.fake.log.coldReads).toHaveLength(1)
     // More is committed while the first read is on its way.
     rig.append(1, [], 6)
     rig.fake.log.coldReads.shift()!()
     rig.settle()
-    expect(rig.applied).toEqual([1, 2, 3, 4, 5, 6])
+    expect(rig.indexes).toEqual([1, 2, 3, 4, 5, 6])
     expect(rig.fake.log.committed).toBe(6)
   })
 
@@ -365,7 +370,7 @@ describe('a host that follows', () => {
       fake.checkpoint = { index, term, chain, state: new Uint8Array() }
     })
     withCheckpoint.append(1, [], 6)
-    expect(withCheckpoint.applied).toEqual([5, 6])
+    expect(withCheckpoint.indexes).toEqual([5, 6])
   })
 
   test('a log whose front is gone needs a checkpoint', () => {
@@ -387,7 +392,7 @@ describe('a host that follows', () => {
     rig.append(1, built(2).entries.slice(1), 1)
     rig.nowMs += 5000
     rig.host.tick()
-    expect(rig.applied).toEqual([])
+    expect(rig.indexes).toEqual([])
     expect(rig.sent).toEqual([])
     expect(rig.halts).toHaveLength(1)
   })
@@ -398,7 +403,7 @@ describe('a host that follows', () => {
     rig.fake.log.coldReads.shift()!()
     rig.settle()
     expect(rig.halts[0]).toContain('here')
-    expect(rig.applied).toEqual([])
+    expect(rig.indexes).toEqual([])
   })
 
   test('two logs that differ at one index and term are never overwritten', () => {
@@ -572,7 +577,7 @@ describe('a snapshot', () => {
     expect(rig.sent.at(-1)!.message).toMatchObject({ type: 'append-reply', match: 30 })
     rig.append(1, builder.entries.slice(30, 40), 40)
     rig.settle()
-    expect(rig.applied).toEqual([1, 2, ...Array.from({ length: 10 }, (_, at) => 31 + at)])
+    expect(rig.indexes).toEqual([1, 2, ...Array.from({ length: 10 }, (_, at) => 31 + at)])
   })
 
   test('makes a read that was under way worthless', () => {
@@ -588,7 +593,7 @@ describe('a snapshot', () => {
     expect(rig.completions.length).toBe(answered + 1)
     rig.receive(2, chunk(bytes([7])))
     rig.settle()
-    expect(rig.applied).toEqual([])
+    expect(rig.indexes).toEqual([])
     expect(rig.host.applied).toBe(30)
     expect(rig.halts).toEqual([])
   })
@@ -655,10 +660,10 @@ describe('a hole', () => {
     expect(rig.host.inspect()).toMatchObject({ condition: 'repairing', cleanThrough: 2 })
     rig.append(1, [], 5)
     expect(rig.host.commit).toBe(5)
-    expect(rig.applied).toEqual([1, 2])
+    expect(rig.indexes).toEqual([1, 2])
     expect(rig.halts).toEqual([])
     mend(rig)
-    expect(rig.applied).toEqual([1, 2, 3, 4, 5])
+    expect(rig.indexes).toEqual([1, 2, 3, 4, 5])
     expect(rig.host.inspect()).toMatchObject({ condition: 'clean' })
   })
 
@@ -679,12 +684,12 @@ describe('a hole', () => {
     for (const read of log.coldReads.splice(0)) read()
     rig.settle()
     expect(rig.halts).toEqual([])
-    expect(rig.applied).toEqual([1, 2])
+    expect(rig.indexes).toEqual([1, 2])
     log.cleanThrough = Number.POSITIVE_INFINITY
     rig.host.holesChanged()
     for (const read of log.coldReads.splice(0)) read()
     rig.settle()
-    expect(rig.applied).toEqual([1, 2, 3, 4, 5])
+    expect(rig.indexes).toEqual([1, 2, 3, 4, 5])
   })
 
   test('nobody knows of makes a read that fails the end of the replica', () => {
@@ -757,7 +762,7 @@ describe('a follower that receives one write at a time', () => {
   test('acknowledges each, and applies them together at the next heartbeat', () => {
     const { rig } = following(5, 100)
     expect(rig.sent.at(-1)?.message).toMatchObject({ type: 'append-reply', match: 5 })
-    expect(rig.applied).toEqual([])
+    expect(rig.indexes).toEqual([])
     const heartbeat = { type: 'heartbeat', term: 1, commit: 4, read: 0 } as const
     expect(rig.host.receiveAhead(2, 'n2', heartbeat)).toBe(false)
     rig.receive(2, heartbeat)

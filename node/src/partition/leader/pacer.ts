@@ -1,5 +1,6 @@
-// Limits the time that the long tasks of a node's leaders, such as scans, get in one turn of the event loop. A task
-// cannot pause by sending its actor a message, because the scheduler runs many messages before it reads the clock.
+// Limits the time that the long tasks of a node's replicas, such as scans and replays, get in one turn of the event
+// loop. A task cannot pause by sending its actor a message, because the scheduler runs many messages before it reads
+// the clock.
 
 import type { Host } from '@quorate/actors'
 import { TimeShares, turnMs } from '../../access/time-shares.ts'

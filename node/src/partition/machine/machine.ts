@@ -78,6 +78,7 @@ export class PartitionMachine {
   readonly #kept: Kept | undefined
   /** The compound entry whose changes a leader is adding one by one. */
   #compound: CompoundStep | undefined
+  #stateBytes = 0
 
   /** Without `state` the machine starts empty. All replicas must use the same `rule` and `kinds`. */
   constructor(rule: SegmentRule, kinds: readonly PartKind[] = partKinds, state?: MachineState) {
@@ -191,6 +192,11 @@ export class PartitionMachine {
     return this.#log.logBytes
   }
 
+  /** The size of the state without the producer table, as of the last call of `apply`. It is 0 before the first. */
+  get stateBytes(): number {
+    return this.#stateBytes
+  }
+
   checkInvariants(checker: InvariantChecker): void {
     for (const part of this.#parts) checker.check(part, part.byteLength / typicalRowBytes)
   }
@@ -239,12 +245,8 @@ export class PartitionMachine {
     // A gap is skipped before `advance`, which would take it for new records and make the segment look newer.
     if (restore !== undefined) log.nextOffset = restore.offset
     const nextOffset = Math.max(log.nextOffset, entry.nextOffset)
-    const roll = log.advance(
-      entry,
-      nextOffset,
-      logStart?.roll === true,
-      this.#segmentBytesMin(places),
-    )
+    this.#stateBytes = this.#stateBytesOf(places)
+    const roll = log.advance(entry, nextOffset, logStart?.roll === true, this.#segmentBytesMin)
     const { index, baseOffset } = entry
     return { index, baseOffset, nextOffset, roll, logStart: moved ? logStart : undefined, ofParts }
   }
@@ -288,14 +290,16 @@ export class PartitionMachine {
     return objection
   }
 
-  /**
-   * Returns the minimum segment size, which grows with the state because each segment ends with a checkpoint.
-   * The producer table is left out: its size is bounded, and replicas at feature level 1 do not count it.
-   */
-  #segmentBytesMin(places: readonly number[]): number {
+  /** The producer table is left out: its size is bounded, and replicas at feature level 1 do not count it. */
+  #stateBytesOf(places: readonly number[]): number {
     let stateBytes = 0
     for (const place of places) if (place > 0) stateBytes += this.#parts[place]!.byteLength
-    return Math.min(stateBytes * limits.logBytesPerStateByte, topicOptions.segmentBytes.max)
+    return stateBytes
+  }
+
+  /** The minimum segment size, which grows with the state because each segment ends with a checkpoint. */
+  get #segmentBytesMin(): number {
+    return Math.min(this.#stateBytes * limits.logBytesPerStateByte, topicOptions.segmentBytes.max)
   }
 }
 
