@@ -16,6 +16,8 @@ export interface ProgressInspection {
   readonly reached: number
   /** True while the peer counts toward no quorum, because it may have lost acknowledged entries. */
   readonly recovering: boolean
+  /** True while the peer reports that it is replaying its log. No leadership is transferred to it. */
+  readonly replaying: boolean
   readonly next: number
   readonly inflightMessages: number
   readonly inflightBytes: number
@@ -131,6 +133,7 @@ export function inspectRaft<Entry extends RaftEntry>(raft: Raft<Entry>): RaftIns
       match: peer.match,
       reached: peer.reached,
       recovering: peer.fence !== undefined,
+      replaying: peer.isReplaying,
       next: peer.next,
       inflightMessages: peer.inflightMessages,
       inflightBytes: peer.inflightBytes,

@@ -51,6 +51,8 @@ export class Progress {
   vouchedSession = 0
   /** True while the host reports that the peer's node does not answer. */
   isUnreachable = false
+  /** True if the peer's last reply had the flag `replaying`. */
+  isReplaying = false
   /**
    * The peer knows that the log is committed up to `announcedCommit` once it has echoed the ReadIndex counter value
    * `announcedPosition`.

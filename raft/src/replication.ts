@@ -181,6 +181,7 @@ function heard<Entry extends RaftEntry>(
   reply: AppendReply | HeartbeatReply | SnapshotReply,
 ): Progress | undefined {
   const saysTail = reply.type !== 'snapshot-reply'
+  if (saysTail) progress.isReplaying = reply.replaying === true
   if (saysTail && noteTail(raft, progress, reply)) advanceCommit(raft, leadership)
   return raft.leadership === leadership ? progress : undefined
 }

@@ -73,6 +73,8 @@ export function mayRest<Entry extends RaftEntry>(
   if (leadership.transfer !== undefined || leadership.handoverMs !== Infinity) return false
   for (const peer of progress) {
     if (!peer.isUnreachable && !knowsCommit(peer, log.commit)) return false
+    // Only a reply can tell that the replay has ended.
+    if (!peer.isUnreachable && peer.isReplaying) return false
   }
   return quorumOver(quorums, Infinity, heardOf, scratch) === Infinity
 }

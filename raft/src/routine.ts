@@ -51,7 +51,7 @@ function hearLeader<Entry extends RaftEntry>(
 function hearFollower<Entry extends RaftEntry>(
   raft: Raft<Entry>,
   from: ReplicaId,
-  { session: bootId, recovering, read }: HeartbeatReply,
+  { session: bootId, recovering, replaying, read }: HeartbeatReply,
   nowMs: number,
 ): 'heard' | undefined {
   const { leadership } = raft
@@ -64,6 +64,7 @@ function hearFollower<Entry extends RaftEntry>(
   if (leadership.reads.position > leadership.reads.sent) return undefined
   if (nowMs > raft.nowMs) raft.nowMs = nowMs
   peer.heardMs = raft.nowMs
+  peer.isReplaying = replaying === true
   if (read > peer.read) peer.read = read
   return 'heard'
 }
@@ -72,7 +73,7 @@ function hearFollower<Entry extends RaftEntry>(
 function hearLateAck<Entry extends RaftEntry>(
   raft: Raft<Entry>,
   from: ReplicaId,
-  { success, recovering, match, reached, session: bootId }: AppendReply,
+  { success, recovering, replaying, match, reached, session: bootId }: AppendReply,
   nowMs: number,
 ): 'heard' | undefined {
   const { leadership, log } = raft
@@ -89,6 +90,7 @@ function hearLateAck<Entry extends RaftEntry>(
   if (peer.next <= log.lastIndex) return undefined
   if (nowMs > raft.nowMs) raft.nowMs = nowMs
   peer.heardMs = raft.nowMs
+  peer.isReplaying = replaying === true
   peer.acked(match, reached, raft.nowMs)
   return 'heard'
 }

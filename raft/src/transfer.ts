@@ -10,7 +10,7 @@ import type { RaftEntry, ReplicaId } from './types.ts'
 
 /**
  * Returns the best successor: the responsive voter that has replicated the most entries. Voters
- * that are leaving the configuration, or that may have lost entries, are not considered.
+ * that are leaving the configuration, may have lost entries or are replaying are not considered.
  */
 export function mostAdvanced<Entry extends RaftEntry>(
   raft: Raft<Entry>,
@@ -20,6 +20,7 @@ export function mostAdvanced<Entry extends RaftEntry>(
   for (const progress of leadership.quorums.incoming.peers) {
     const isHeard =
       progress.isVouched || raft.nowMs - progress.heardMs < raft.options.electionTimeoutMinMs
+    if (progress.isReplaying) continue
     if (
       isHeard &&
       progress.fence === undefined &&
@@ -32,7 +33,7 @@ export function mostAdvanced<Entry extends RaftEntry>(
 
 /**
  * Starts a leadership transfer to the voter `to`, or to the most up-to-date voter if `to` is 0. It
- * replaces any transfer to a different voter.
+ * replaces any transfer to a different voter. It does nothing if the voter is replaying its log.
  */
 export function onTransfer<Entry extends RaftEntry>(raft: Raft<Entry>, to: ReplicaId): void {
   const { leadership } = raft
@@ -42,6 +43,7 @@ export function onTransfer<Entry extends RaftEntry>(raft: Raft<Entry>, to: Repli
       ? mostAdvanced(raft, leadership)
       : leadership.quorums.incoming.peers.find((progress) => progress.id === to)
   if (target === undefined || target.id === leadership.transfer?.to) return
+  if (target.isReplaying) return
   const deadlineMs = raft.nowMs + raft.options.electionTimeoutMaxMs
   leadership.transfer = { to: target.id, deadlineMs }
   beatSoon(raft, leadership)

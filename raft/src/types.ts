@@ -222,6 +222,11 @@ export interface AppendReply {
    * quorum until the leader sends `FencePassed`.
    */
   readonly recovering: boolean
+  /**
+   * True if the follower's state machine is so far behind its log that it could not serve as a leader soon. The core
+   * never sets it. A host may add it to the replies that it sends, and the leader then transfers no leadership there.
+   */
+  readonly replaying?: boolean
 }
 
 /**
@@ -245,6 +250,8 @@ export interface HeartbeatReply {
   readonly extent: { readonly index: number; readonly term: number }
   readonly session: number
   readonly recovering: boolean
+  /** See `AppendReply.replaying`. */
+  readonly replaying?: boolean
 }
 
 /** A leader's request that the recipient start an election at once, to take over the leadership. */

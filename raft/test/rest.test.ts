@@ -1,7 +1,7 @@
 // When a shard rests and when it wakes. README.md lists the invariants.
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { deadlineMs, type RaftInput } from '../src/index.ts'
+import { deadlineMs, inspectRaft, type RaftInput } from '../src/index.ts'
 import type { TestEntry } from '../src/testing/index.ts'
 import { playResting } from './resting.ts'
 import { anySchedule } from './schedule.ts'
@@ -36,6 +36,21 @@ describe('a leader', () => {
     const solo = vouchedLeader()
     expect(rests(solo, [2])).toBe(false)
     expect(rests(solo)).toBe(true)
+  })
+
+  test('neither rests nor transfers leadership to a peer until that has replayed its log', () => {
+    const solo = vouchedLeader()
+    rests(solo, [2])
+    const { read } = sent(solo.timeOut(), 'heartbeat')[0]![1]
+    solo.receive(2, { ...heartbeatReply(solo.raft.term, read), replaying: true })
+    expect(rests(solo, [3])).toBe(false)
+    solo.input({ type: 'transfer', to: 2 })
+    expect(inspectRaft(solo.raft).transferring).toBe(0)
+    expect(rests(solo)).toBe(true)
+
+    solo.receive(2, { ...heartbeatReply(solo.raft.term, read), replaying: true })
+    solo.input({ type: 'transfer', to: 0 })
+    expect(inspectRaft(solo.raft).transferring).toBe(3)
   })
 
   test('does not rest on the word for another term or another process of the peer', () => {
