@@ -56,7 +56,7 @@ export class NodeFullDisk {
     const heardAfterMs = environment.host.monotonicMs() - options.timing.electionTimeoutMinMs
     const heir = machine.membersOf(shard)?.find(({ nodeId, replicaId }) => {
       const peer = progress.find(({ id }) => id === replicaId)
-      if (peer === undefined || peer.learner || peer.recovering) return false
+      if (peer === undefined || peer.learner || peer.recovering || peer.replaying) return false
       const keepsUp = peer.heardMs > heardAfterMs && lastIndex - peer.match <= lagMax
       return keepsUp && shared.fullDisks.hasRoom(nodeId)
     })

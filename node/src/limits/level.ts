@@ -55,7 +55,8 @@ import { firstLevel } from '@quorate/protocol/private'
  *   The result of a resent `write` between nodes has the flag `duplicate`.
  *   Cursor entries have the change `sparse`, after which a cursor's rows list the offsets that lie far apart.
  *   A log-start entry may have `thinTo`.
- *   Nodes exchange the items `nodeHeartbeat` and `nodeHeartbeatReply`, which let idle shards rest.
+ *   Nodes exchange the items `nodeHeartbeat` and `nodeHeartbeatReply`, which let idle shards rest. A follower's
+ *   replies may have the flag `replaying`.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

@@ -7,12 +7,12 @@
 //   vote-reply     = common | flags uint8 (1 pre, 2 granted) | boot id uint32
 //   append         = common | previous (index uint64 | term uint64 | chain 2 × uint32)
 //                    | commit uint64 | count uint32 | { entry header | payload }*
-//   append-reply   = common | flags uint8 (1 success, 2 recovering) | match uint64 | hint term uint64
-//                    | rejected uint64 | extent (index uint64 | term uint64) | boot id uint32
-//                    | reached uint64
+//   append-reply   = common | flags uint8 (1 success, 2 recovering, 4 replaying) | match uint64
+//                    | hint term uint64 | rejected uint64 | extent (index uint64 | term uint64)
+//                    | boot id uint32 | reached uint64
 //   heartbeat      = common | commit uint64 | read uint64
 //   heartbeat-reply= common | read uint64 | extent (index uint64 | term uint64) | boot id uint32
-//                    | flags uint8 (2 recovering)
+//                    | flags uint8 (2 recovering, 4 replaying)
 //   timeout-now    = common
 //   snapshot       = common | point (index uint64 | term uint64 | chain 2 × uint32)
 //                    | offset uint64 | total bytes uint64 | data crc uint32 | data length uint32
@@ -30,9 +30,11 @@
 
 import { chunksOf, crc32c, joinChunks } from '@quorate/protocol'
 import type {
+  AppendReply,
   AppendRequest,
   Configuration,
   FencePassed,
+  HeartbeatReply,
   Holding,
   HoleReply,
   HoleRequest,
@@ -139,7 +141,7 @@ function writeOwn(writer: FrameWriter, at: number, message: Message): void {
       view.setUint32(at + 32, message.entries.length)
       return
     case 'append-reply':
-      view.setUint8(at, (message.success ? 1 : 0) + (message.recovering ? 2 : 0))
+      view.setUint8(at, (message.success ? 1 : 0) + senderFlags(message))
       writer.uint64(at + 1, message.match)
       writer.uint64(at + 9, message.hintTerm)
       writer.uint64(at + 17, message.rejected)
@@ -157,7 +159,7 @@ function writeOwn(writer: FrameWriter, at: number, message: Message): void {
       writer.uint64(at + 8, message.extent.index)
       writer.uint64(at + 16, message.extent.term)
       view.setUint32(at + 24, message.session)
-      view.setUint8(at + 28, message.recovering ? 2 : 0)
+      view.setUint8(at + 28, senderFlags(message))
       return
     case 'timeout-now':
       return
@@ -170,6 +172,14 @@ function writeOwn(writer: FrameWriter, at: number, message: Message): void {
     default:
       writeRecovery(writer, at, message)
   }
+}
+
+function senderFlags({ recovering, replaying }: AppendReply | HeartbeatReply): number {
+  return (recovering ? 2 : 0) + (replaying ? 4 : 0)
+}
+
+function withReplaying(reply: AppendReply | HeartbeatReply, flags: number): Message {
+  return (flags & 4) === 0 ? reply : { ...reply, replaying: true }
 }
 
 function writeEntries(writer: FrameWriter, entries: readonly LogEntry[]): void {
@@ -213,40 +223,14 @@ function readMessage(reader: FrameReader, kind: number, term: number): Message {
     }
     case ItemKind.append:
       return readAppend(reader, term)
-    case ItemKind.appendReply: {
-      const at = reader.head(layouts['append-reply'].own)
-      const flags = flagsOf(reader, at, 3)
-      return {
-        type: 'append-reply',
-        term,
-        success: (flags & 1) !== 0,
-        match: reader.uint64(at + 1),
-        hintTerm: reader.uint64(at + 9),
-        rejected: reader.uint64(at + 17),
-        extent: extentAt(reader, at + 25),
-        session: reader.view.getUint32(at + 41),
-        reached: reader.uint64(at + 45),
-        recovering: (flags & 2) !== 0,
-      }
-    }
+    case ItemKind.appendReply:
+      return readAppendReply(reader, term)
     case ItemKind.heartbeat: {
       const at = reader.head(layouts.heartbeat.own)
       return { type: 'heartbeat', term, commit: reader.uint64(at), read: reader.uint64(at + 8) }
     }
-    case ItemKind.heartbeatReply: {
-      const at = reader.head(layouts['heartbeat-reply'].own)
-      const bootId = reader.view.getUint32(at + 24)
-      const extent = extentAt(reader, at + 8)
-      const recovering = flagsOf(reader, at + 28, 2) === 2
-      return {
-        type: 'heartbeat-reply',
-        term,
-        read: reader.uint64(at),
-        extent,
-        session: bootId,
-        recovering,
-      }
-    }
+    case ItemKind.heartbeatReply:
+      return readHeartbeatReply(reader, term)
     case ItemKind.snapshot:
       return readSnapshot(reader, term)
     case ItemKind.snapshotReply:
@@ -254,6 +238,38 @@ function readMessage(reader: FrameReader, kind: number, term: number): Message {
     default:
       return readRecovery(reader, kind, term) ?? { type: 'timeout-now', term }
   }
+}
+
+function readAppendReply(reader: FrameReader, term: number): Message {
+  const at = reader.head(layouts['append-reply'].own)
+  const flags = flagsOf(reader, at, 7)
+  const reply: AppendReply = {
+    type: 'append-reply',
+    term,
+    success: (flags & 1) !== 0,
+    match: reader.uint64(at + 1),
+    hintTerm: reader.uint64(at + 9),
+    rejected: reader.uint64(at + 17),
+    extent: extentAt(reader, at + 25),
+    session: reader.view.getUint32(at + 41),
+    reached: reader.uint64(at + 45),
+    recovering: (flags & 2) !== 0,
+  }
+  return withReplaying(reply, flags)
+}
+
+function readHeartbeatReply(reader: FrameReader, term: number): Message {
+  const at = reader.head(layouts['heartbeat-reply'].own)
+  const flags = flagsOf(reader, at + 28, 6)
+  const reply: HeartbeatReply = {
+    type: 'heartbeat-reply',
+    term,
+    read: reader.uint64(at),
+    extent: extentAt(reader, at + 8),
+    session: reader.view.getUint32(at + 24),
+    recovering: (flags & 2) !== 0,
+  }
+  return withReplaying(reply, flags)
 }
 
 function readAppend(reader: FrameReader, term: number): AppendRequest<LogEntry> {

@@ -403,7 +403,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   /** Campaigns repeatedly, because the other nodes may not have created their replicas yet. */
   #campaign(host: RaftHost, attemptsLeft: number): void {
     if (host.leader !== 0 || host.role === 'leader' || attemptsLeft === 0) return
-    host.step({ type: 'campaign' })
+    if (!host.isReplaying) host.step({ type: 'campaign' })
     this.#context.setTimer('campaign', limits.campaignRetryMs, {
       type: 'campaign',
       attemptsLeft: attemptsLeft - 1,

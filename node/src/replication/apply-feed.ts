@@ -7,6 +7,8 @@ import type { LogEntry } from '../storage/log/log-entry.ts'
 import type { ShardLog } from '../storage/storage.ts'
 
 const applyBytesMax = 4 * 1024 * 1024
+/** A backlog of more steps than this counts as a replay. */
+const backlogStepsMax = 16
 
 export interface FeedOwner {
   readonly probe: NodeProbe
@@ -46,6 +48,8 @@ export class ApplyFeed {
   #isWaiting = false
   /** The maximum number of entries to read for a step. It follows what the owner applies, so that few are read twice. */
   #entriesMax = Number.POSITIVE_INFINITY
+  /** The number of entries in the last step, from which the number of remaining steps is estimated. */
+  #stepEntries = 1
   /** The index of the last entry that the current disk read has requested. */
   #readThrough = 0
   /** Incremented when the log is reset, so that the result of a read from the old log is ignored. */
@@ -67,6 +71,11 @@ export class ApplyFeed {
   }
   get commit(): number {
     return this.#commit
+  }
+
+  /** True while the feed works through a long backlog. That ends without the help of any other replica. */
+  get isReplaying(): boolean {
+    return this.#isWaiting && this.#readable - this.#applied > backlogStepsMax * this.#stepEntries
   }
 
   /** Raises the commit index. The next call of `run` applies the entries. */
@@ -155,6 +164,7 @@ export class ApplyFeed {
     const count = this.#owner.apply(entries)
     const isCut = count < entries.length
     this.#applied += count
+    this.#stepEntries = count
     this.#entriesMax = isCut ? count : Math.max(this.#entriesMax, 2 * count)
     this.#stopped = count === 0 || !this.#owner.applied(isCut ? entries.slice(0, count) : entries)
     if (this.#stopped || this.#applied >= this.#readable) return

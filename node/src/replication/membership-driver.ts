@@ -95,10 +95,10 @@ export class MembershipDriver {
       lastIndex: inspection.lastIndex,
       handOvers,
       peers: inspection.progress.map(
-        ({ id, match, recovering, state, session: bootId, heardMs }) => ({
+        ({ id, match, recovering, replaying, state, session: bootId, heardMs }) => ({
           id,
           match,
-          incomplete: recovering || state === 'snapshot',
+          incomplete: recovering || replaying || state === 'snapshot',
           // A peer's `bootId` is 0 until its first reply arrives.
           alive: bootId !== 0 && nowMs - heardMs < silenceMs,
         }),

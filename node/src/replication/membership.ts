@@ -15,7 +15,7 @@ export interface PeerProgress {
   readonly id: ReplicaId
   /** The peer has all entries up to this index on disk. */
   readonly match: number
-  /** True if the peer may have lost the end of its log, or is receiving a snapshot. */
+  /** True if the peer may have lost the end of its log, is replaying it, or is receiving a snapshot. */
   readonly incomplete: boolean
   /** True if the peer has answered recently. */
   readonly alive: boolean

@@ -19,6 +19,7 @@ import {
   type Role,
   step,
 } from '@quorate/raft'
+import { sizeLevel } from '../limits/level.ts'
 import { watchMs } from '../mesh/silence-detector.ts'
 import {
   EntryType,
@@ -198,6 +199,13 @@ export class RaftHost {
     const { lastIndex, cleanThrough } = this.log
     return this.applied === lastIndex && cleanThrough === Infinity && !this.#intake.isUnderWay
   }
+  /**
+   * True while the replica has so much of its log to apply that it could not serve soon. It does not campaign meanwhile,
+   * because another replica may be able to serve at once.
+   */
+  get isReplaying(): boolean {
+    return this.#feed.isReplaying && this.#raft.membership.peers.length > 0
+  }
   get applied(): number {
     return this.#feed.applied
   }
@@ -259,6 +267,7 @@ export class RaftHost {
       }
       for (const entry of message.entries) this.#deferredBytes += entry.sizeBytes
     } else if (this.#hasDeferred) this.applyCommitted()
+    if (message.type === 'timeout-now' && this.isReplaying) return
     this.step({ type: 'message', from, message })
   }
 
@@ -271,7 +280,8 @@ export class RaftHost {
     if (message.type === 'append' || this.#hasDeferred || this.#busy || this.#halted) return false
     const answer = hearRoutine(this.#raft, from, message, this.#options.clock.monotonicMs())
     if (answer === undefined) return false
-    if (answer !== 'heard') this.#options.send(node, this.shard, this.replicaId, from, answer)
+    if (answer !== 'heard')
+      this.#options.send(node, this.shard, this.replicaId, from, this.#marked(answer))
     return true
   }
 
@@ -292,10 +302,15 @@ export class RaftHost {
       this.step({ type: 'tick', graceMs })
   }
 
-  /** Returns true if the election timeout has passed, but overload or other elections make this replica wait. */
+  /** Returns true if the election timeout has passed, but a replay, overload or other elections make this replica wait. */
   #postponesElection(graceMs: number): boolean {
-    const { clock, elections } = this.#options
+    const { clock, elections, timing } = this.#options
     const [nowMs, dueMs] = [clock.monotonicMs(), deadlineMs(this.#raft)]
+    if (nowMs >= dueMs && this.isReplaying) {
+      elections?.leave(this)
+      this.#owner.wakeAt(nowMs + timing.heartbeatMs)
+      return true
+    }
     // If the leader's process is gone, none of its messages can be waiting.
     const isLeaderGone = this.#formerLeader === 'gone' && this.#leader !== 0
     const isInGrace = nowMs >= dueMs && nowMs < dueMs + graceMs && !isLeaderGone
@@ -474,7 +489,15 @@ export class RaftHost {
 
   #send(to: ReplicaId, message: RaftMessage<LogEntry>): void {
     const node = this.#options.nodes.nodeOf(to)
-    if (node !== undefined) this.#options.send(node, this.shard, this.replicaId, to, message)
+    if (node !== undefined)
+      this.#options.send(node, this.shard, this.replicaId, to, this.#marked(message))
+  }
+
+  /** Adds the flag `replaying` to a reply if it applies, so that the leader stalls no writes for a futile transfer. */
+  #marked(message: RaftMessage<LogEntry>): RaftMessage<LogEntry> {
+    if (message.type !== 'append-reply' && message.type !== 'heartbeat-reply') return message
+    const isReported = this.isReplaying && this.#options.level?.has(sizeLevel) === true
+    return isReported ? { ...message, replaying: true } : message
   }
 
   #persist(effect: Extract<RaftEffect<LogEntry>, { type: 'persist' }>): void {

@@ -3,6 +3,7 @@
 
 import type { Clock } from '@quorate/actors'
 import type { Configuration, Draw, RaftInput, RaftMessage, ReplicaId, Role } from '@quorate/raft'
+import type { ClusterLevel } from '../limits/level.ts'
 import type { LogFields } from '../observe/log.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
@@ -85,6 +86,8 @@ export interface RaftHostOptions {
   readonly liveness?: Pick<NodeLiveness, 'add' | 'graceMs'>
   /** Limits the node's simultaneous elections. If it is absent, the replica campaigns as soon as it times out. */
   readonly elections?: Pick<ElectionQueue, 'mayCampaign' | 'leave'>
+  /** The cluster's feature level. If it is absent, the replica never tells its leader that it is replaying its log. */
+  readonly level?: Pick<ClusterLevel, 'has'>
   /** Returns true if the node's rate limit allows sending this many bytes of a snapshot now. */
   admitsSnapshot(bytes: number): boolean
   send(

@@ -248,7 +248,7 @@ export class ReplicaMaintenance {
     const { host, silenceMs } = this.#options
     const preferred = this.#options.preferred()
     const peer = progress.find(({ id }) => id === preferred)
-    if (preferred === undefined || peer === undefined) return
+    if (preferred === undefined || peer === undefined || peer.replaying) return
     const last = this.#lastHandOver
     const ledAgainAfterMs = work.monotonicMs - work.sinceLeaderMs - last.atMs
     const failures = ledAgainAfterMs < failedHandOverMs ? last.failures + 1 : 0

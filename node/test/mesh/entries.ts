@@ -111,32 +111,36 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
     granted: fc.boolean(),
     session: bootId,
   }),
-  fc.record({
-    type: fc.constant('append-reply' as const),
-    term: uint53,
-    success: fc.boolean(),
-    match: uint53,
-    hintTerm: uint53,
-    rejected: uint53,
-    extent,
-    session: bootId,
-    reached: uint53,
-    recovering: fc.boolean(),
-  }),
+  fc
+    .record({
+      type: fc.constant('append-reply' as const),
+      term: uint53,
+      success: fc.boolean(),
+      match: uint53,
+      hintTerm: uint53,
+      rejected: uint53,
+      extent,
+      session: bootId,
+      reached: uint53,
+      recovering: fc.boolean(),
+    })
+    .chain(perhapsReplaying),
   fc.record({
     type: fc.constant('heartbeat' as const),
     term: uint53,
     commit: uint53,
     read: uint53,
   }),
-  fc.record({
-    type: fc.constant('heartbeat-reply' as const),
-    term: uint53,
-    read: uint53,
-    extent,
-    session: bootId,
-    recovering: fc.boolean(),
-  }),
+  fc
+    .record({
+      type: fc.constant('heartbeat-reply' as const),
+      term: uint53,
+      read: uint53,
+      extent,
+      session: bootId,
+      recovering: fc.boolean(),
+    })
+    .chain(perhapsReplaying),
   fc.record({ type: fc.constant('timeout-now' as const), term: uint53 }),
   snapshot,
   fc.record({
@@ -204,4 +208,8 @@ export const smallestBatchBytes: number = batchHeaderBytes
 /** The secrets of a node that proves the first of these, and accepts them all. */
 export function secretsOf(...secrets: readonly [string, ...string[]]): ClusterSecrets {
   return { proven: () => secrets[0], accepted: () => secrets }
+}
+
+function perhapsReplaying<Reply>(reply: Reply): fc.Arbitrary<Reply> {
+  return fc.constantFrom(reply, { ...reply, replaying: true })
 }

@@ -2,6 +2,7 @@ import { keyedRandom, noProbe } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
 import type { Configuration, LogPoint, RaftMessage } from '@quorate/raft'
 import { describe, expect, test } from 'vitest'
+import { sizeLevel } from '../../src/limits/level.ts'
 import { EntryRun } from '../../src/replication/entry-run.ts'
 import { deferredBytesMax, RaftHost } from '../../src/replication/raft-host.ts'
 import {
@@ -46,6 +47,7 @@ class Rig implements RaftHostOwner {
   readonly steps: string[] = []
   completions: HostCompletion[] = []
   inApply: (() => void) | undefined
+  level = sizeLevel
   nowMs = 1000
   wallMs = 1_700_000_000_000
 
@@ -65,6 +67,7 @@ class Rig implements RaftHostOwner {
         clusterClock: { monotonicMs: () => this.nowMs, wallMs: () => this.wallMs },
         draw: (purpose, bound) => random.integer(purpose, bound),
         timing,
+        level: { has: (level) => level <= this.level },
         beats: {
           join: (dueMs, beating) => {
             this.beats.push(dueMs)
@@ -784,4 +787,46 @@ test('the log is told that it serves reads only while its replica leads', () => 
   expect(rig.host.log.servesReads).toBe(true)
   rig.receive(2, { type: 'heartbeat', term: 2, commit: 0, read: 0 })
   expect(rig.host.log.servesReads).toBe(false)
+})
+
+describe('a follower that is replaying its log', () => {
+  const heartbeat = { type: 'heartbeat', term: 1, commit: 0, read: 0 } as const
+  const asksForVotes = ({ sent }: Rig) =>
+    sent.some(({ message }) => message.type === 'vote-request')
+
+  function replaying(): Rig {
+    const rig = new Rig(three, onDisk(built(40), 40))
+    rig.stepEntries = 1
+    rig.append(1, [], 40)
+    return rig
+  }
+
+  test('says so in its replies, but only once the cluster can read that', () => {
+    const rig = replaying()
+    const isReported = (): boolean => {
+      expect(rig.host.receiveAhead(2, 'n2', heartbeat)).toBe(true)
+      return 'replaying' in rig.sent.at(-1)!.message
+    }
+    expect(rig.sent).toMatchObject([{ message: { type: 'append-reply', replaying: true } }])
+    expect(isReported()).toBe(true)
+    rig.level = sizeLevel - 1
+    expect(isReported()).toBe(false)
+    rig.level = sizeLevel
+    rig.settle()
+    expect([rig.host.applied, isReported()]).toEqual([40, false])
+  })
+
+  test.each([
+    ['its leader hands over', (rig: Rig) => rig.receive(2, { type: 'timeout-now', term: 1 })],
+    ['its leader is silent', (rig: Rig) => rig.host.tick()],
+  ])('campaigns only after the replay when %s', (_when, prompt) => {
+    const rig = replaying()
+    rig.nowMs += 1000
+    prompt(rig)
+    rig.settle()
+    expect(asksForVotes(rig)).toBe(false)
+    prompt(rig)
+    rig.settle()
+    expect(asksForVotes(rig)).toBe(true)
+  })
 })
