@@ -4,7 +4,6 @@
 
 import { type Bundle, type ErrorCode, stampBatch, type WriteResult } from '@quorate/protocol'
 import { overdueTicksDetail } from '@quorate/protocol/private'
-import { sizeLevel } from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
 import { idempotencyWindowOf } from '../metadata/topic-config.ts'
 import type { NodeProbe } from '../observe/probes.ts'
@@ -12,7 +11,7 @@ import type { EntryRun } from '../replication/entry-run.ts'
 import type { TellEvent } from '../replication/replica-events.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { RetentionPins } from './delivery/retention-pins.ts'
-import type { Evictions } from './eviction/evictions.ts'
+import { type Evictions, mayEvictProducers } from './eviction/evictions.ts'
 import { admitBundle } from './held/bundle-admission.ts'
 import { CompoundDraft } from './held/compound-draft.ts'
 import type { HeldService } from './held/held-service.ts'
@@ -137,7 +136,7 @@ export class WriteService implements LeaderService {
     const { header, batch } = given
     const { producerId } = header
     const isAbsent = producerId >= 0 && !admission.part(producers).has(producerId)
-    if (isAbsent && admission.hasLevel(sizeLevel))
+    if (isAbsent && mayEvictProducers(admission))
       this.#evictions.makeRoomForProducer(producerId, new CompoundDraft(run, admission), probe)
     const decision = admission.admit(header, run.appendTimeMs)
     // The mark tells the Kafka door that a resend matches its original, although the offset is unknown.

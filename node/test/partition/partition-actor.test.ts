@@ -2,9 +2,11 @@ import type { WriteResult } from '@quorate/protocol'
 import { QuorateError } from '@quorate/protocol'
 import type { RaftMessage } from '@quorate/raft'
 import { afterEach, describe, expect, test } from 'vitest'
+import { sizeLevel } from '../../src/limits/level.ts'
 import { limits } from '../../src/limits/limits.ts'
 import { EntryType, type LogEntry } from '../../src/storage/log/log-entry.ts'
 import { missingEntry } from '../../src/storage/log/missing-entry.ts'
+import { changeLimits } from '../kafka/mixed-rig.ts'
 import { batchOf, headerOf, LogBuilder } from './log-builder.ts'
 import { Rig, shard } from './partition-rig.ts'
 
@@ -23,6 +25,21 @@ describe('a leader', () => {
     expect(answers).toEqual([{ ...shard, offset: 0, duplicate: false }])
     const [records] = rig.fake.log.entries.filter(({ type }) => type === EntryType.records)
     expect(records).toMatchObject({ baseOffset: 0, nextOffset: 3, term: 1 })
+  })
+
+  test('recognises the resend of an evicted producer while its metadata are behind the feature level', () => {
+    changeLimits({ producersMax: 1, producerSilenceMs: 10 })
+    rig = new Rig().lead()
+    const send = (producerId: number) => {
+      const answers = rig.write({ producerId, epoch: 0, sequence: 0 })
+      rig.settle()
+      rig.pass(20)
+      return answers
+    }
+    send(1)
+    send(2)
+    rig.level = sizeLevel - 1
+    expect(send(1)).toEqual([{ ...shard, offset: -1, duplicate: true }])
   })
 
   test('retires nothing while its metadata are behind the alteration in its log', () => {

@@ -6,6 +6,7 @@ import { Simulation } from '@quorate/actors/testing'
 import type { FetchReply, WriteResult } from '@quorate/protocol'
 import type { RaftMessage } from '@quorate/raft'
 import { type Caller, ConnectedCaller } from '../../src/api/caller.ts'
+import { latestLevel } from '../../src/limits/level.ts'
 import { topicConfig } from '../../src/metadata/topic-config.ts'
 import { BackgroundWork } from '../../src/observe/background-work.ts'
 import type { OffsetsAnswer } from '../../src/partition/leader/positions.ts'
@@ -47,6 +48,8 @@ export class Rig {
   readonly holds = noOthers(() => this.host.wallMs())
   readonly shared = noGroups(this.host, this.holds)
   settled = 0
+  /** The feature level that this node knows of. */
+  level = latestLevel
   /** Replicas that are gone for good. */
   readonly gone = new Set<number>()
   desired: DesiredConfiguration | undefined
@@ -78,7 +81,7 @@ export class Rig {
       rpc: { call: () => {} },
       journal: { event: (name) => this.events.push(name) },
       isGone: (_shard, replica) => this.gone.has(replica),
-      level: atLevel(),
+      level: { ...atLevel(), has: (level) => level <= this.level },
       shared: this.shared,
       hosted: () => {},
       storage: this.fake.storage,

@@ -2,9 +2,11 @@
 // logs each of these moves, so replicas need not agree on the limits. An evicted producer keeps its epoch and its
 // sequence numbers (../parts/evicted-producers.ts), and loses only the offsets of its latest batches.
 
+import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
 import type { CompoundDraft } from '../held/compound-draft.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
 import { evictedProducers } from '../parts/evicted-producers.ts'
 import { producers } from '../parts/producers.ts'
 
@@ -18,6 +20,14 @@ export interface EvictionLimits {
 const fewProducers = 1000
 /** The maximum number of producers that one log entry evicts. Most new producers then need no entry of their own. */
 const evictionsAtOnce = 32
+
+/**
+ * Returns true if the leader may log evictions and restores. An earlier eviction proves that the cluster has the feature
+ * level, even if this node's metadata are behind. The leader would otherwise take an evicted producer for a new one.
+ */
+export function mayEvictProducers(admission: BatchAdmission): boolean {
+  return admission.hasLevel(sizeLevel) || admission.part(evictedProducers).size > 0
+}
 
 /** The evictions at the leaders of one node. */
 export class Evictions {
@@ -38,7 +48,7 @@ export class Evictions {
 
   /**
    * Prepares the producer table for a batch of a producer that is not in it. This evicts the producers that have been
-   * idle longest if necessary, and restores the given one if it was evicted. The cluster must have `sizeLevel`.
+   * idle longest if necessary, and restores the given one if it was evicted. `mayEvictProducers` must be true.
    */
   makeRoomForProducer(producerId: number, draft: CompoundDraft, probe: NodeProbe): void {
     const [table, evicted] = [draft.part(producers), draft.part(evictedProducers)]

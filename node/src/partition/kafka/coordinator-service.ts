@@ -275,7 +275,8 @@ export class CoordinatorService implements LeaderService {
       commits: admission.part(commits),
       applied: this.#leadership.machine.part(transactionalIds),
       limits: this.#node.evictions.limits,
-      mayEvict: () => admission.hasLevel(sizeLevel),
+      // An earlier eviction proves that the cluster has the feature level, even if this node's metadata are behind.
+      mayEvict: () => admission.hasLevel(sizeLevel) || admission.part(transactionalIds).hasEvicted,
       evicted: () => {
         this.#node.evictions.counts['transactional-ids'] += 1
         this.#leadership.probe.reached('partition.transactional-id-evicted')

@@ -118,6 +118,10 @@ export class TransactionalIds extends TabledPart<'isUsed'> {
     return (this.#rows as Table<string, TransactionalIdRow>).firstFrom(began)
   }
 
+  get hasEvicted(): boolean {
+    return this.#highestEvicted.size > 0
+  }
+
   /** Returns false if no transactional id with this producer id has ever been evicted. */
   mayHaveEvicted(producerId: number): boolean {
     return producerId <= (this.#highestEvicted.get(0) ?? -1)
