@@ -117,13 +117,13 @@ export function encryptLinks(
 function dropsAppend(
   { storage, probe }: Receivers,
   shard: ShardId,
-  host: Pick<RaftHost, 'applied' | 'commit'>,
+  host: Pick<RaftHost, 'isApplying'>,
   message: RaftMessage<LogEntry>,
 ): boolean {
   if (message.type !== 'append' || message.entries.length === 0) return false
   const isBehind = storage.isBehind(shardKey(shard), {
     isCatchingUp: message.commit > message.previous.index,
-    isApplying: host.applied < host.commit,
+    isApplying: host.isApplying,
   })
   if (isBehind) probe.reached('storage.append-dropped')
   return isBehind

@@ -206,6 +206,10 @@ export class RaftHost {
   get isReplaying(): boolean {
     return this.#feed.isReplaying && this.#raft.membership.peers.length > 0
   }
+  /** True if committed entries wait to be applied, other than the few that a follower defers on purpose. */
+  get isApplying(): boolean {
+    return this.applied < this.commit && !this.#hasDeferred
+  }
   get applied(): number {
     return this.#feed.applied
   }

@@ -93,7 +93,7 @@ export interface PersistRequest {
 export interface FollowerState {
   /** True if the leader has already committed the entries that it sends, so that no producer waits for them. */
   readonly isCatchingUp: boolean
-  /** True if the follower has committed entries that it has not applied yet. */
+  /** True if the follower has committed entries that it has not been able to apply yet. */
   readonly isApplying: boolean
 }
 

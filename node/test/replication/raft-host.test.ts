@@ -773,6 +773,12 @@ describe('a follower that receives one write at a time', () => {
     expect(rig.host.receiveAhead(2, 'n2', heartbeat)).toBe(true)
   })
 
+  test('counts as behind in applying only if it cannot apply, and not while it defers that', () => {
+    expect(following(5, 100).rig.host.isApplying).toBe(false)
+    const rig = new Rig(three, onDisk(built(6), 2))
+    expect(rig.host.isApplying).toBe(true)
+  })
+
   test('keeps a bounded size of committed entries unapplied without heartbeats', () => {
     const { rig, entries } = following(200, 1000)
     const waitingBytes = (rig.host.commit - rig.host.applied) * entries[0]!.sizeBytes

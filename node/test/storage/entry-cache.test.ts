@@ -87,6 +87,13 @@ describe('early eviction', () => {
     expect(quiet.cachedBytes).toBe(0)
   })
 
+  test('goes on evicting other logs while one has many entries that must stay', () => {
+    const cache = newCache()
+    const pinned = { cachedBytes: 40 * mib, evictOldest: () => 0 } as unknown as ShardLogState
+    for (let left = 40 * 1024; left > 0; left -= 1) cache.added(pinned, 1024)
+    expect(written(cache, 100, 0).cachedBytes).toBe(0)
+  })
+
   test('takes no room from other logs once its log is dropped', () => {
     const cache = newCache()
     const log = written(cache, 30, 30)

@@ -38,6 +38,11 @@ export class EntryCache {
   readonly #early = new Map<ShardLogState, number>()
   /** Invariant: this is the sum of `#early`. */
   #earlyBytes = 0
+  /**
+   * The queued share of each log whose last eviction has failed. It absorbs the log's other shares that fail. A log with a
+   * hole can have thousands, which would otherwise use up the attempts of `trim` and keep other logs in memory too.
+   */
+  readonly #blocked = new Map<ShardLogState, Share>()
 
   /** `evicted` is called after a log has lost entries, so that others who refer to them can drop them too. */
   constructor(
@@ -74,6 +79,7 @@ export class EntryCache {
   dropped(log: ShardLogState): void {
     const { cachedBytes } = log
     this.removed(cachedBytes)
+    this.#blocked.delete(log)
     this.#droppedBytes += cachedBytes + this.#takeEarly(log, Number.POSITIVE_INFINITY)
     if (this.#droppedBytes <= this.#bytesMax * droppedShare) return
     this.#droppedBytes = 0
@@ -106,13 +112,21 @@ export class EntryCache {
       if (share === undefined) return
       this.#taken += 1
       const { cachedFrom } = share.log
-      if (!this.#evict(share)) {
-        attempts += 1
-        this.#shares.push(share)
-      }
+      if (this.#blocked.get(share.log) === share) this.#blocked.delete(share.log)
+      if (!this.#evict(share) && this.#requeue(share)) attempts += 1
       if (share.log.cachedFrom > cachedFrom) this.#evicted(share.log)
       this.#compact()
     }
+  }
+
+  /** Puts a share back that could not be evicted. Returns false if another share of its log has absorbed it instead. */
+  #requeue(share: Share): boolean {
+    const blocked = this.#blocked.get(share.log)
+    if (blocked === undefined) {
+      this.#blocked.set(share.log, share)
+      this.#shares.push(share)
+    } else blocked.bytes += share.bytes
+    return blocked === undefined
   }
 
   /** Evicts a log's oldest entries to free `share.bytes` bytes. Returns false if an entry cannot be evicted yet. */
