@@ -18,6 +18,8 @@ export interface MemoryLimits {
 export interface MemoryShares extends MemoryLimits {
   /** The idempotency keys of all replicas on the node. These tables are outside the heap. */
   readonly idempotencyKeyBytes: number
+  /** The producer tables of all replicas on the node. They are on the heap. */
+  readonly producerBytes: number
   /** The requests in progress at the NATS door. The Kafka door has the same amount again. */
   readonly requestBytes: number
   /** The responses that clients have not read yet, for each of these two doors. */
@@ -48,6 +50,7 @@ export function memoryShares(limits: MemoryLimits): MemoryShares {
   return {
     ...limits,
     idempotencyKeyBytes: share(400, Number.POSITIVE_INFINITY),
+    producerBytes: Math.floor(limits.heapBytes / 6),
     requestBytes: share(96, 512),
     responseBytes: share(256, 512),
     pendingBytes: share(64, 64),

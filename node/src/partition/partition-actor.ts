@@ -29,6 +29,7 @@ import { type PartitionMessage, refuse, type ServedCommand } from './partition-m
 import { awaitsResize, type PartitionActorOptions, unlessOutdated } from './partition-options.ts'
 import { idempotencyKeys } from './parts/idempotency-keys.ts'
 import { kept } from './parts/kept.ts'
+import { producers } from './parts/producers.ts'
 import { describeReplica, type ShardReplicaState } from './replica-description.ts'
 import { addFirstGap } from './restore/restore-entries.ts'
 
@@ -48,8 +49,9 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   #leaderSinceMs = 0
   /** The applied index at which the invariants of the machine were last checked. */
   #checkedIndex = 0
-  /** The number of idempotency keys that this replica has added to the node's count. */
+  /** The numbers of idempotency keys and of producers that this replica has added to the node's counts. */
   #countedKeys = 0
+  #countedProducers = 0
   /** Messages that arrived before the log was recovered. */
   #early: Running[] = []
   /** The results of the entries that were applied since the last call of `applied`. */
@@ -106,18 +108,22 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     this.#options.shared.pins.forget(this.#options.shard)
     this.#shell.end()
     this.#close()
-    this.#countKeys(0)
+    this.#countRows(undefined)
   }
 
-  #countKeys(keys: number): void {
-    this.#options.shared.keyCapacity.used += keys - this.#countedKeys
+  #countRows(machine: PartitionMachine | undefined): void {
+    const { keyCapacity, evictions } = this.#options.shared
+    const keys = machine?.part(idempotencyKeys).size ?? 0
+    const producerRows = machine?.part(producers).size ?? 0
+    keyCapacity.used += keys - this.#countedKeys
+    evictions.producers += producerRows - this.#countedProducers
     this.#countedKeys = keys
+    this.#countedProducers = producerRows
   }
 
   receive(message: PartitionMessage): void {
     this.#step(message)
-    if (message.type !== 'retire')
-      this.#countKeys(this.#shell.machine?.part(idempotencyKeys).size ?? 0)
+    if (message.type !== 'retire') this.#countRows(this.#shell.machine)
     const { checker } = this.#options.shared
     if (checker !== undefined) this.#checkInvariants(checker)
   }

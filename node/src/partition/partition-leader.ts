@@ -371,6 +371,7 @@ export class PartitionLeader implements LeaderContext {
 
   /** Called periodically once the leader is ready. */
   tick(): void {
+    this.#writes.tick()
     this.delivery.tick()
     this.held.tick()
     this.#coordinator.tick()
@@ -385,6 +386,7 @@ export class PartitionLeader implements LeaderContext {
     const topic = this.#dependencies.shared.metadata().topicById(this.host.shard.topicId)
     if (this.handingOver || this.#hasJumped || topic?.name === kafkaTopicName) return true
     return (
+      this.#writes.hasWork ||
       this.delivery.hasWorkWithin(aheadMs) ||
       this.held.hasWorkWithin(aheadMs) ||
       this.compaction.hasWorkWithin(aheadMs)

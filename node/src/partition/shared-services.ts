@@ -92,7 +92,7 @@ export function createSharedServices(
     moves,
     attempts: new AttemptLog(),
     senders: new Senders(),
-    evictions: new Evictions(dependencies.evictionLimits),
+    evictions: new Evictions(dependencies.memory.producerBytes, dependencies.evictionLimits),
     traffic,
     history,
     checker: InvariantChecker.inSimulation(dependencies.probe),

@@ -18,6 +18,7 @@ import type { HeldService } from './held/held-service.ts'
 import { type OpenKafkaTransaction, unlessHeldAlready } from './held/kafka-rules.ts'
 import { overdueSchedulesOf } from './held/schedule-rules.ts'
 import type { Senders } from './inspection/senders.ts'
+import { type IntakeDependencies, memoryShortageOf } from './intake/intake-refusal.ts'
 import type { LeaderAddress, LeaderContext, LeaderService } from './leader/leader-service.ts'
 import type { Admitted, BatchAdmission } from './machine/admission.ts'
 import type { ApplyResult } from './machine/machine.ts'
@@ -51,7 +52,7 @@ function marked(resend: WriteCommand): WriteCommand {
 type WriteLeadership = LeaderContext & { readonly held: Pick<HeldService, 'holdForKafka'> }
 
 /** The services of the node that writes use. */
-interface WriteDependencies {
+interface WriteDependencies extends IntakeDependencies {
   readonly pins: RetentionPins
   readonly senders: Senders
   readonly evictions: Evictions
@@ -63,13 +64,14 @@ export class WriteService implements LeaderService {
   readonly #pins: RetentionPins
   readonly #senders: Senders
   readonly #evictions: Evictions
+  readonly #intake: IntakeDependencies
   readonly #event: TellEvent
+  /** Whether the next proposal evicts idle producers, or a further one does so after the commit of the previous one. */
+  #eviction: 'none' | 'due' | 'after-commit' = 'none'
 
-  constructor(
-    leadership: WriteLeadership,
-    { pins, senders, evictions }: WriteDependencies,
-    event: TellEvent,
-  ) {
+  constructor(leadership: WriteLeadership, node: WriteDependencies, event: TellEvent) {
+    const { pins, senders, evictions } = node
+    this.#intake = node
     this.#event = event
     this.#evictions = evictions
     this.#pins = pins
@@ -101,7 +103,31 @@ export class WriteService implements LeaderService {
     this.#leadership.proposeSoon()
   }
 
+  /** Evicts idle producers while memory is scarce. Sends cannot be relied on for that, because they may be refused. */
+  tick(): void {
+    if (!this.hasWork) return
+    this.#eviction = 'due'
+    this.#leadership.proposeSoon()
+  }
+
+  /** True if `tick` may evict a producer, now or once that has been idle for long enough. */
+  get hasWork(): boolean {
+    const { host, machine } = this.#leadership
+    const isScarce =
+      this.#evictions.isCrowded || memoryShortageOf(host.shard, this.#intake) !== undefined
+    return isScarce && machine.part(producers).oldest(host.logTimeMs()) !== undefined
+  }
+
+  #evictIdle(run: EntryRun, admission: BatchAdmission): void {
+    const { handingOver, storage, probe } = this.#leadership
+    const mayWrite =
+      !handingOver && storage.writable() === undefined && mayEvictProducers(admission)
+    const hasMore = mayWrite && this.#evictions.evictIdle(new CompoundDraft(run, admission), probe)
+    this.#eviction = hasMore ? 'after-commit' : 'none'
+  }
+
   propose(run: EntryRun, admission: BatchAdmission): void {
+    if (this.#eviction === 'due') this.#evictIdle(run, admission)
     const isSweeping = this.#leadership.machine
       .part(idempotencyKeys)
       .hasExpiredInBulk(run.appendTimeMs)
@@ -223,6 +249,10 @@ export class WriteService implements LeaderService {
   }
 
   applied(_entries: readonly LogEntry[], results: readonly ApplyResult[]): void {
+    if (this.#eviction === 'after-commit') {
+      this.#eviction = 'none'
+      this.tick()
+    }
     if (this.#queue.waiting === 0) return
     const { machine } = this.#leadership
     for (const result of results) {

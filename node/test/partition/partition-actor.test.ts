@@ -42,6 +42,28 @@ describe('a leader', () => {
     expect(send(1)).toEqual([{ ...shard, offset: -1, duplicate: true }])
   })
 
+  test.each([
+    ['evicts its idle producers while the node has too many', 1_000_000, 0],
+    ['keeps its idle producers while the node has room', 0, 300],
+  ])('%s', (_what, ofOthers, kept) => {
+    rig = new Rig().lead()
+    const { evictions } = rig.shared
+    const shape = (producerId: number) => ({ producerId, epoch: 0, sequence: 0 })
+    const run = (intervals: number): number => {
+      for (let left = intervals; left > 0; left -= 1) {
+        rig.pass(limits.maintainIntervalMs)
+        rig.settle()
+      }
+      return 300 - evictions.counts.producers
+    }
+    evictions.producers += ofOthers
+    for (let id = 0; id < 300; id += 1) rig.write(shape(id))
+    expect([run(23), run(2), evictions.producers - ofOthers]).toEqual([300, kept, kept])
+    const resent = rig.write(shape(7))
+    rig.settle()
+    expect(resent).toMatchObject([{ offset: kept === 0 ? -1 : 7 }])
+  })
+
   test('retires nothing while its metadata are behind the alteration in its log', () => {
     rig = new Rig([1], { retentionMs: 1000 }).lead()
     const { config } = rig.topic!

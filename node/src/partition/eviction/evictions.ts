@@ -8,7 +8,8 @@ import type { NodeProbe } from '../../observe/probes.ts'
 import type { CompoundDraft } from '../held/compound-draft.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
 import { evictedProducers } from '../parts/evicted-producers.ts'
-import { producers } from '../parts/producers.ts'
+import type { ProducerPosition } from '../parts/held-change.ts'
+import { type ProducerTable, producers } from '../parts/producers.ts'
 
 /** The sizes at which a leader evicts. Simulations make them smaller than the limits with the same names. */
 export interface EvictionLimits {
@@ -20,6 +21,12 @@ export interface EvictionLimits {
 const fewProducers = 1000
 /** The maximum number of producers that one log entry evicts. Most new producers then need no entry of their own. */
 const evictionsAtOnce = 32
+/** The heap that one row of a producer table takes on average. */
+const producerBytes = 512
+/** A node with too many producers evicts those that have been idle for this long, after which Kafka's clients resend nothing. */
+const crowdedSilenceMs = 120_000
+/** The maximum number of producers that one proposal evicts from the table of such a node. */
+const idleEvictionsAtOnce = 256
 
 /**
  * Returns true if the leader may log evictions and restores. An earlier eviction proves that the cluster has the feature
@@ -29,13 +36,23 @@ export function mayEvictProducers(admission: BatchAdmission): boolean {
   return admission.hasLevel(sizeLevel) || admission.part(evictedProducers).size > 0
 }
 
+/** Returns the producer that a node with too many would evict next at this log time, if there is one. */
+function idleProducer(table: ProducerTable, logTimeMs: number): ProducerPosition | undefined {
+  const oldest = table.oldest(logTimeMs)
+  return oldest !== undefined && oldest.silentMs > crowdedSilenceMs ? oldest.position : undefined
+}
+
 /** The evictions at the leaders of one node. */
 export class Evictions {
   /** The number of evictions that this node has proposed, by table. */
   readonly counts = { producers: 0, 'transactional-ids': 0, 'kafka-groups': 0 }
   readonly limits: EvictionLimits
+  /** The number of producers in the tables of all replicas on this node. Each partition actor adds and subtracts its own. */
+  producers = 0
+  readonly #nodeProducersMax: number
 
-  constructor(smaller: Partial<EvictionLimits> = {}) {
+  constructor(shareBytes: number, smaller: Partial<EvictionLimits> = {}) {
+    this.#nodeProducersMax = smaller.producersMax ?? Math.floor(shareBytes / producerBytes)
     this.limits = {
       get producersMax() {
         return Math.min(smaller.producersMax ?? Infinity, limits.producersMax)
@@ -44,6 +61,31 @@ export class Evictions {
         return smaller.kafkaTransactionalIdsMax ?? limits.kafkaTransactionalIdsMax
       },
     }
+  }
+
+  /** True if the producer tables of this node together exceed their share of its memory. */
+  get isCrowded(): boolean {
+    return this.producers > this.#nodeProducersMax
+  }
+
+  /** Evicts some of the producers that `idleProducer` finds. Returns true if there may be more. */
+  evictIdle(draft: CompoundDraft, probe: NodeProbe): boolean {
+    const room = limits.evictedProducersMax - draft.part(evictedProducers).size
+    let count = 0
+    for (; count < Math.min(room, idleEvictionsAtOnce); count += 1) {
+      const idle = idleProducer(draft.part(producers), draft.logTimeMs)
+      if (idle === undefined) break
+      this.#evict(idle, draft, probe)
+    }
+    draft.seal()
+    return count === idleEvictionsAtOnce
+  }
+
+  #evict(position: ProducerPosition, draft: CompoundDraft, probe: NodeProbe): void {
+    draft.reserve(0)
+    draft.add({ kind: 'evict-producer', ...position })
+    this.counts.producers += 1
+    probe.reached('partition.producer-evicted')
   }
 
   /**
@@ -64,10 +106,7 @@ export class Evictions {
       // A producer that has been silent for this long will hardly resend a batch, so its offsets only take memory.
       const isStale = table.size >= fewProducers && oldest.silentMs > limits.producerSilenceMs
       if (!isFull && !isStale) break
-      draft.reserve(0)
-      draft.add({ kind: 'evict-producer', ...oldest.position })
-      this.counts.producers += 1
-      probe.reached('partition.producer-evicted')
+      this.#evict(oldest.position, draft, probe)
     }
     if (returning !== undefined) {
       draft.reserve(0)
