@@ -1,10 +1,12 @@
 // The sparse index of a segment, and the timestamps in it.
 import { chunksOf, encodeBatch, readBatchHeader, stampBatch } from '@quorate/protocol'
 import { expect, test } from 'vitest'
+import { sizeLevel } from '../../src/limits/level.ts'
 import { makeEntry } from '../../src/storage/log/entry-format.ts'
 import { EntryType, type LogEntry } from '../../src/storage/log/log-entry.ts'
 import { TimestampReader, unknownTimestamp } from '../../src/storage/log/record-timestamps.ts'
 import { rowSpacingBytes, SegmentIndex } from '../../src/storage/log-files/segment-index.ts'
+import type { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
 import { timestampedBatch } from '../kafka/timestamp-rig.ts'
 import { smallOptions, TestNode } from './harness.ts'
 
@@ -94,4 +96,25 @@ test('a segment that grows in many small moves still gets its rows', () => {
   expect(node.log().segments()).toHaveLength(1)
   expect(node.log().segments()[0]!.lastIndex).toBeGreaterThan(80)
   expect(span!.lastIndex - span!.firstIndex).toBeLessThan(32)
+})
+
+/** Returns a restarted node with one segment of 40 entries, each of which had a row when it was written. */
+function restartedWith(
+  indexRowsMax: number,
+  before: (node: TestNode, entries: LogEntry[]) => void,
+) {
+  const node = new TestNode('restarted', { ...smallOptions, indexRowsMax }).open()
+  node.storage.raiseLevel(sizeLevel)
+  const entries = node.append(Array<number>(41).fill(1100), 1)
+  node.log().roll(40)
+  node.log().commit(41)
+  node.run(500)
+  before(node, entries)
+  return node.crash('kill').open()
+}
+
+const rowsOf = (node: TestNode) => (node.log() as ShardLogState).segmentList[0]!.index
+
+test('start-up keeps the indexes within `indexRowsMax`', () => {
+  expect(rowsOf(restartedWith(4, () => {})).length).toBeLessThanOrEqual(5)
 })

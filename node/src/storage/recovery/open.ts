@@ -49,7 +49,7 @@ export interface OpenedStore {
 /** Recovers the data directory and prepares it for writing. Throws the errors that `openStorage` lists. */
 export function openStoreSync(disk: Disk, folder: string, settings: StorageSettings): OpenedStore {
   try {
-    const store = readStoreSync(disk, folder, 'write')
+    const store = readStoreSync(disk, folder, 'write', settings.indexRowsMax)
     tellOf(store, settings)
     syncWhatWasRead(disk, folder, store)
     // Make the hard-state changes from recovery durable before anything is written to the WAL.

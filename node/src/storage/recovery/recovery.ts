@@ -64,7 +64,12 @@ export interface RecoveredStore {
  * Reads the whole data directory, and determines what is intact. In `write` mode, a bad copy of a
  * duplicated file is restored from the good one. `read` mode changes nothing.
  */
-export function readStoreSync(disk: Disk, folder: string, mode: 'read' | 'write'): RecoveredStore {
+export function readStoreSync(
+  disk: Disk,
+  folder: string,
+  mode: 'read' | 'write',
+  indexRowsMax: number = defaultIndexRowsMax,
+): RecoveredStore {
   const { identity, reports } = recoverIdentitySync(disk, folder, mode)
   const secret = readSecretsSync(disk, folder, mode)
   const hard = recoverHardStateSync(disk, folder, identity, mode)
@@ -73,7 +78,7 @@ export function readStoreSync(disk: Disk, folder: string, mode: 'read' | 'write'
     whole === undefined ? rebuildManifestSync(disk, folder, identity, hard, mode) : undefined
   const found = whole ?? { manifest: rebuilt!.manifest, damaged: manifestPaths(folder) }
   const { manifest } = found
-  const candidates = findReplicas(disk, folder, identity, hard, manifest)
+  const candidates = findReplicas(disk, folder, identity, hard, manifest, indexRowsMax)
   const settled = new Map(
     candidates.map(({ record, start, segments }) => {
       return [replicaName(record), { start, settled: segments.at(-1)?.last ?? start }]
@@ -188,11 +193,12 @@ function findReplicas(
   identity: Identity,
   hard: RecoveredHardState,
   manifest: Manifest,
+  indexRowsMax: number,
 ): FoundReplica[] {
   const listed = new Map(manifest.shards.map((each) => [replicaName(each), each]))
   const segments = manifest.shards.flatMap((each) => each.segments)
   const totalBytes = segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-  const spacingBytes = rowSpacingBytes(totalBytes, defaultIndexRowsMax)
+  const spacingBytes = rowSpacingBytes(totalBytes, indexRowsMax)
   const replicas: FoundReplica[] = []
   for (const { pair, slot } of hard.pairs) {
     if (slot.content.kind !== 'replica') continue
