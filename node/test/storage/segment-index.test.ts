@@ -8,7 +8,7 @@ import { TimestampReader, unknownTimestamp } from '../../src/storage/log/record-
 import { rowSpacingBytes, SegmentIndex } from '../../src/storage/log-files/segment-index.ts'
 import type { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
 import { timestampedBatch } from '../kafka/timestamp-rig.ts'
-import { smallOptions, TestNode } from './harness.ts'
+import { metadata, smallOptions, TestNode } from './harness.ts'
 
 function entryWith(...pieces: Uint8Array[]): LogEntry {
   const byteLength = pieces.reduce((sum, piece) => sum + piece.byteLength, 0)
@@ -117,4 +117,22 @@ const rowsOf = (node: TestNode) => (node.log() as ShardLogState).segmentList[0]!
 
 test('start-up keeps the indexes within `indexRowsMax`', () => {
   expect(rowsOf(restartedWith(4, () => {})).length).toBeLessThanOrEqual(5)
+})
+
+test('after a restart, an index keeps the rows around the holes that a repair has left', () => {
+  const node = restartedWith(4, (node, entries) => {
+    const { path, index } = (node.log() as ShardLogState).segmentList[0]!
+    const first = index.row(0)!.position
+    for (const lost of [5, 30]) {
+      const position = first + (lost - 1) * entries[0]!.sizeBytes + 500
+      node.disk.damage.apply({ kind: 'flip', path, at: position })
+      expect(node.readSome(lost)).toBeInstanceOf(Error)
+    }
+    const hole = node.log().holes()[0]!
+    node.storage.repair(metadata, hole, entries.slice(4, 5), () => {})
+    node.run(500)
+    expect(node.log().holes()).toMatchObject([{ firstIndex: 30, lastIndex: 30 }])
+  })
+  expect(node.readSome(31)).toMatchObject({ 0: { index: 31 } })
+  expect(rowsOf(node).isPatched).toBe(true)
 })

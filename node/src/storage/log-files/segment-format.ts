@@ -23,6 +23,7 @@ export const indexBlockType = 255
 const indexRowBytes = 48
 const indexPreludeBytes = 16
 const timestampsMagic = 0x5153_5453
+const holesMagic = 0x5153_484c
 
 export interface SegmentHeader {
   readonly identity: WalIdentity
@@ -54,6 +55,8 @@ export interface IndexRun {
    * missing from the blocks that were written before feature level 8.
    */
   readonly maxTimestampsMs?: readonly number[] | undefined
+  /** True if a rewrite has left unreadable entries in the run. It is stored only together with `maxTimestampsMs`. */
+  readonly hasHoles?: boolean | undefined
 }
 
 export interface IndexBlock extends IndexRun {
@@ -64,7 +67,7 @@ export interface IndexBlock extends IndexRun {
 /** Returns the index block of a run, with what a data directory of this feature level may store. */
 export function indexBlockOf(run: IndexRun, previousPosition: number, level: number): IndexBlock {
   const maxTimestampsMs = level >= sizeLevel ? run.maxTimestampsMs : undefined
-  return { previousPosition, rows: run.rows, maxTimestampsMs }
+  return { previousPosition, rows: run.rows, maxTimestampsMs, hasHoles: run.hasHoles }
 }
 
 export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
@@ -115,12 +118,14 @@ export function decodeSegmentHeader(block: Uint8Array): SegmentHeader | 'version
  * the number of rows, the position of the previous index block (8 bytes, 0 for none), and a row for
  * about every 128 KiB. A row has an entry's index, position and append time, and the offset, term
  * and chain hash before that entry (8 bytes each). The rows may be followed by the magic `QSTS` and
- * `maxTimestampsMs`, as doubles.
+ * `maxTimestampsMs`, as doubles, and those by the magic `QSHL` if the run has holes.
  */
 export function encodeIndexBlock(position: number, last: LogPoint, block: IndexBlock): Uint8Array {
-  const { maxTimestampsMs } = block
+  const { maxTimestampsMs, hasHoles } = block
   const rowsEnd = entryHeaderBytes + indexPreludeBytes + block.rows.length * indexRowBytes
-  const used = rowsEnd + (maxTimestampsMs === undefined ? 0 : 4 + 8 * maxTimestampsMs.length)
+  const used =
+    rowsEnd +
+    (maxTimestampsMs === undefined ? 0 : 4 + 8 * maxTimestampsMs.length + (hasHoles ? 4 : 0))
   const end = Math.ceil((position + used) / blockBytes) * blockBytes
   const bytes = new Uint8Array(end - position)
   const view = viewOf(bytes)
@@ -134,6 +139,7 @@ export function encodeIndexBlock(position: number, last: LogPoint, block: IndexB
     view.setUint32(rowsEnd, timestampsMagic)
     for (const [at, timestampMs] of maxTimestampsMs.entries())
       view.setFloat64(rowsEnd + 4 + 8 * at, timestampMs)
+    if (hasHoles) view.setUint32(used - 4, holesMagic)
   }
   writeEntryHeader(bytes.subarray(0, entryHeaderBytes), {
     index: last.index,
@@ -164,7 +170,10 @@ export function decodeIndexBlock(header: EntryHeader, payload: Uint8Array): Inde
   if (rowsEnd + 4 > payload.byteLength || view.getUint32(rowsEnd) !== timestampsMagic)
     return { previousPosition, rows }
   const timestampAt = (_: unknown, at: number): number => view.getFloat64(rowsEnd + 4 + 8 * at)
-  return { previousPosition, rows, maxTimestampsMs: Array.from({ length: count + 1 }, timestampAt) }
+  const maxTimestampsMs = Array.from({ length: count + 1 }, timestampAt)
+  const end = rowsEnd + 4 + 8 * maxTimestampsMs.length
+  const hasHoles = end + 4 <= payload.byteLength && view.getUint32(end) === holesMagic
+  return { previousPosition, rows, maxTimestampsMs, hasHoles }
 }
 
 function writeRow(view: DataView, position: number, row: IndexRow): void {

@@ -88,7 +88,8 @@ export class SegmentIndex {
   }
 
   /** Adds the rows of the entries that were appended to the segment. */
-  extend({ rows, maxTimestampsMs }: IndexRun): void {
+  extend({ rows, maxTimestampsMs, hasHoles }: IndexRun): void {
+    if (hasHoles) this.isPatched = true
     this.#raiseLast(maxTimestampsMs?.[0] ?? unknownTimestamp)
     for (const [at, row] of rows.entries()) {
       const maxTimestampMs = maxTimestampsMs?.[at + 1] ?? unknownTimestamp

@@ -9,6 +9,7 @@ import type { IndexRow, IndexRun } from './segment-format.ts'
 export class SegmentIndexer implements IndexRun {
   readonly rows: IndexRow[] = []
   readonly maxTimestampsMs: number[] = [noTimestamp]
+  hasHoles = false
   readonly #intervalBytes: number
   readonly #timestamps: TimestampReader
   /** The next entry at or after this position gets a row. */
@@ -45,5 +46,6 @@ export class SegmentIndexer implements IndexRun {
     this.rows.push({ index: index + 1, position, appendTimeMs, previous, offsetBefore })
     this.maxTimestampsMs.push(unknownTimestamp)
     this.#duePosition = position
+    this.hasHoles = true
   }
 }
