@@ -1,6 +1,8 @@
 // The option `byTimestamp` of the native operations, at a node.
-import { apiSubject, type Verb } from '@quorate/protocol'
-import { expect, test } from 'vitest'
+import { apiSubject, QuorateError, type Verb } from '@quorate/protocol'
+import { expect, test, vi } from 'vitest'
+import { logBegin } from '../../src/storage/log/chain.ts'
+import { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
 import { jsonBytes } from '../handlers/fake-node.ts'
 import { TimestampRig } from './timestamp-rig.ts'
 
@@ -45,6 +47,12 @@ test('a group cannot start at a timestamp among compacted records, but it can af
   rig.write({ timestamps: [6000], keyOf: () => 'new' })
   const join = (timeMs: number) =>
     ask(rig, 'join', { topic: 't', from: { ...at, timeMs } }, undefined, 'g')
+  const read = vi.spyOn(ShardLogState.prototype, 'read')
+  read.mockImplementation((_from, _limit, done) =>
+    done(new QuorateError('QUORATE_OVERLOADED'), logBegin, []),
+  )
+  expect(join(5001)).toContain('QUORATE_OVERLOADED')
+  read.mockRestore()
   expect(join(5000)).toContain('cannot start among the compacted records')
   expect(JSON.parse(join(5001)).topics).toHaveLength(1)
 })

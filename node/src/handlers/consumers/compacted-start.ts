@@ -45,12 +45,14 @@ function* startsAmongCopies(leadership: LeaderContext, start: Start): Task<boole
   if (last === undefined) return false
   if (!start.byTimestamp) return last.lastStoredMs >= start.timeMs
   const answer = yield* waitFor<OffsetsAnswer>((resume) => findPosition(leadership, start, resume))
-  return 'offset' in answer && answer.offset < machine.logStart.offset
+  if ('error' in answer) throw new QuorateError(answer.error)
+  return answer.offset < machine.logStart.offset
 }
 
 /**
  * Throws QUORATE_OFFSET_OUT_OF_RANGE if the group would miss records of one of these topics. A partition whose leader does
- * not answer is not checked. If the group misses records there, its leader counts them as lost.
+ * not answer is not checked. If the group misses records there, its leader counts them as lost. A search by
+ * timestamp reads the log and can fail, so such a start fails unless every node that is up has answered.
  */
 export function* checkStart(
   context: Context,
@@ -61,9 +63,15 @@ export function* checkStart(
   const topicIds = topics.flatMap(({ id, config }) => (config.cleanupPolicy ? id : []))
   if (from === 'latest' || topicIds.length === 0) return
   const start = { topicIds, ...(from === 'earliest' ? { timeMs: 0 } : from) }
-  const compacted = (yield* callAll(context, compactedMethod, start)).answers.flat()
+  const { answers, failures } = yield* callAll(context, compactedMethod, start)
+  const compacted = answers.flat()
   const topic = topics.find(({ id }) => compacted.includes(id))
-  if (topic === undefined) return
+  if (topic === undefined) {
+    const [failure] = failures
+    if (failure === undefined || from === 'earliest' || !from.byTimestamp) return
+    const detail = `the search for the start of the group ${group} has failed: ${failure.message}`
+    throw new QuorateError(failure.retriable ? 'QUORATE_OVERLOADED' : failure.code, detail)
+  }
   const detail = `the new group ${group} cannot start among the compacted records of ${topic.name}; start it from 'latest', or read these records with a stream or a Kafka consumer`
   throw new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail)
 }
