@@ -16,7 +16,7 @@ import { growthBytes } from '../metadata/group-table.ts'
 import { kafkaTopicOf } from '../metadata/kafka-groups.ts'
 import type { MetadataState } from '../metadata/state.ts'
 import { retentionOf } from '../metadata/topic-config.ts'
-import { type Cursor, partlySettledPages, scatteredPages } from '../partition/cursors/cursor.ts'
+import { type Cursor, parkedPages, partlySettledPages } from '../partition/cursors/cursor.ts'
 import { heldBytesMax, heldBytesOf } from '../partition/held/held-bytes.ts'
 import { partitionKeysMax } from '../partition/intake/key-capacity.ts'
 import type { LeaderContext } from '../partition/leader/leader-service.ts'
@@ -194,7 +194,7 @@ const gauges: { readonly [Name in WatchedLimit]: Gauge | PartitionGauge } = {
 
   failingRecordsMax: ofCursors('failingRecordsMax', ({ failures }) => failures.all.length),
   partlySettledPagesMax: ofCursors('partlySettledPagesMax', partlySettledPages),
-  scatteredPagesMax: ofCursors('scatteredPagesMax', scatteredPages),
+  scatteredPagesMax: ofCursors('scatteredPagesMax', parkedPages),
   deadLetterBytesMax: ({ shared }, report) => {
     for (const { deadLetters, leadership } of shared.deadLetterIndexes.byTopicId.values())
       report(deadLetters.byteLength, limits.deadLetterBytesMax, leadership.host.shard)

@@ -158,9 +158,9 @@ export const groupLimitTable = {
     unit: 'count',
     error: 'QUORATE_TOO_SCATTERED',
     about:
-      "Size of a group's lists of parked and unsettled records in a partition, in the same " +
-      'pages as `partlySettledPagesMax`. At the limit, only contiguous ranges of records can be ' +
-      'forwarded or parked.',
+      "Size of a group's list of parked records in a partition, in the same pages as " +
+      '`partlySettledPagesMax`. At the limit, only contiguous ranges of records can be parked. ' +
+      'Parking, forwarding and replaying cannot scatter the unsettled records beyond it either.',
   },
   selectorItemsMax: {
     value: 10_000,

@@ -120,7 +120,7 @@ const table = {
   },
   scatteredPagesMax: {
     scope: 'group',
-    counts: 'pages of scattered unsettled or parked records',
+    counts: 'pages of scattered parked records',
     whenFull:
       'only contiguous ranges can be parked, and records that match only an earlier filter are lost to the group',
     advice: 'clear the parked records with `quorate park replay` or `quorate park drop`',

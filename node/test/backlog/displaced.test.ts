@@ -106,3 +106,15 @@ test('unsettled records do not use up the room for parking them', async () => {
   expect([[...scene.done], await countsOf(scene)]).toEqual([[4], {}])
   expect(await scene.group()).toMatchObject({ parked: 1, lost: 0 })
 })
+
+test('unsettled records do not use up the room for parking the failing ones', async () => {
+  narrow({ scatteredPagesMax: 1 })
+  const scene = await sceneOf()
+  await scene.member('a', { retry: { backoff: '1h' } }, ({ value }) => {
+    if (value.key === 'kbad') throw new Error('not yet')
+  })
+  await scene.send(200, (number) => (number % 2 === 1 ? 'bad' : number))
+  await scene.handled(100)
+  await scene.cluster.advance('1s')
+  expect(await scene.client.admin.parkGroup('g', { attempts: 1 })).toEqual({ count: 1 })
+})

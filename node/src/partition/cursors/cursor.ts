@@ -360,12 +360,16 @@ export function parkedPages(cursor: Cursor): number {
 }
 
 /**
- * Returns the size of all the cursor's sets, for `limits.scatteredPagesMax`. A replayed record takes room in both
- * `passed` and `unreplayed`, so only the larger of those two counts.
+ * Returns the size of the cursor's sets of unsettled records. A replayed record takes room in both `passed` and
+ * `unreplayed`, so only the larger of those two counts.
  */
+export function openPages(cursor: Cursor): number {
+  return Math.max(partlySettledPages(cursor), storedPages(cursor, cursor.unreplayed))
+}
+
+/** Returns the size of all the cursor's sets. */
 export function scatteredPages(cursor: Cursor): number {
-  const open = Math.max(partlySettledPages(cursor), storedPages(cursor, cursor.unreplayed))
-  return open + parkedPages(cursor)
+  return openPages(cursor) + parkedPages(cursor)
 }
 
 /** Returns the cursor after these dead letters have moved to `$dlq.<group>`. */

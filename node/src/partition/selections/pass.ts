@@ -10,6 +10,8 @@ import {
   afterRemoval,
   afterUnparking,
   type Cursor,
+  openPages,
+  parkedPages,
   type Removal,
   scatteredPages,
 } from '../cursors/cursor.ts'
@@ -198,12 +200,14 @@ export class Pass {
   /**
    * Returns an error if the change would fragment the cursor beyond `limits.scatteredPagesMax`. A plain range
    * of offsets is always allowed: it adds at most one page at each end, and lets an operator get below the
-   * limit again.
+   * limit again. Unsettled records have a higher limit of their own, so they take no room from parked ones.
    */
   #unlessCompact(after: Cursor): QuorateError | undefined {
     const { cursor, partition } = this.#group
-    const most = Math.max(limits.scatteredPagesMax, scatteredPages(cursor))
-    if (scatteredPages(after) <= most || this.#choice.isRange) return undefined
+    const fits = (pages: typeof openPages): boolean =>
+      pages(after) <= Math.max(limits.scatteredPagesMax, pages(cursor))
+    if (this.#choice.isRange || fits(scatteredPages)) return undefined
+    if (fits(parkedPages) && fits(openPages)) return undefined
     this.#led.leadership.probe.reached('limit.scattered-pages')
     return new QuorateError(
       'QUORATE_TOO_SCATTERED',
