@@ -180,7 +180,9 @@ export const limitTable = {
     value: 100_000,
     unit: 'entries',
     error: 'none',
-    about: 'Maximum number of log entries that a replica applies between two checkpoints.',
+    about:
+      'Log entries after which a replica takes a checkpoint. A replica with a large state waits ' +
+      "longer, until the log has grown by four times the state's size or a segment ends.",
   },
   maintainIntervalMs: {
     value: 5000,
