@@ -86,6 +86,15 @@ def test_old_cluster_deduplicates_by_a_random_key(proxy, topic, answer):
     assert stored(topic) == [1]
 
 
+def test_send_does_not_wait_for_the_metadata_log(proxy, topic):
+    error = {"code": "QUORATE_NO_LEADER", "message": "metadata", "retriable": True, "outcome": "not-applied"}
+    proxy.rules["/producers"] = lambda _: (503, {"error": error})
+    proxy.lose_reply("/records")
+    with Client(proxy.url) as client:
+        assert not client.send(topic, 1).duplicate
+    assert stored(topic) == [1]
+
+
 def test_partitions_that_are_added_during_a_send_do_not_double_it(proxy, topic):
     def grow_and_lose_reply(ask):
         ask()

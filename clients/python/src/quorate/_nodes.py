@@ -45,11 +45,13 @@ class Nodes:
         if self._session:
             await self._session.close()
 
-    async def call(self, route: str, body: object, deadline: float | None = None, *, repeatable: bool = True) -> Any:
+    async def call(
+        self, route: str, body: object, deadline: float | None = None, *, repeatable: bool = True, final_code: str = ""
+    ) -> Any:
         """Retries a request such as "GET /topics" until the deadline. Without one, it tries as often as there are nodes.
 
         A request that is not `repeatable` is retried only while it has certainly had no effect. If `body` is a
-        function, it returns the body of each attempt.
+        function, it returns the body of each attempt. An error with `final_code` is not retried.
         """
         problems: dict[str, str] = {}
         is_unknown, tries = False, 0
@@ -65,7 +67,7 @@ class Nodes:
                     continue
                 if is_unknown := is_unknown or error.outcome == "unknown":
                     error.outcome = "unknown"
-                if not error.retriable:
+                if not error.retriable or error.code == final_code:
                     raise
                 # A frozen node is avoided for longer than one that fails quickly, because trying it costs more.
                 node.avoid_until = monotonic() + (2 * (monotonic() - started) if self.was_reached else 0)

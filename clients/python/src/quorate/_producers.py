@@ -16,6 +16,8 @@ SEQUENCE_MAX = 32_767
 TOPICS_MAX = 1000
 # After a cluster has said that it has no producers, sends use idempotency keys for this long before they ask again.
 UNSUPPORTED_SECONDS = 60.0
+# The same pause while the metadata log has no leader. A new producer can need that log, but a send does not.
+NO_LEADER_SECONDS = 10.0
 
 
 @dataclass
@@ -47,24 +49,26 @@ class Producers:
         self._idle: dict[str, list[Producer]] = {}
         """The producers without a send in flight, by topic. The topic that was used last comes last."""
         self._process = os.getpid()
-        self._unsupported_until = -math.inf
+        self._unavailable_until = -math.inf
 
     async def take(self, topic: str, deadline: float) -> Producer | None:
-        """Returns a producer that nobody else uses, or None if the cluster is too old to have producers."""
+        """Returns a producer that nobody else uses, or None if the cluster cannot create one now."""
         if self._process != os.getpid():  # The parent of a fork goes on using its producers.
             self._process, self._idle = os.getpid(), {}
         if idle := self._idle.get(topic):
             return idle.pop()
-        if monotonic() < self._unsupported_until:
+        if monotonic() < self._unavailable_until:
             return None
+        route = f"POST /topics/{topic}/producers"
         try:
-            return Producer((await self._nodes.call(f"POST /topics/{topic}/producers", {}, deadline))["producer"])
+            return Producer((await self._nodes.call(route, {}, deadline, final_code="QUORATE_NO_LEADER"))["producer"])
         except QuorateError as error:
             error.outcome = "not-applied"  # No record has been sent yet.
             # A node of an older version does not know the route.
-            if error.code not in ("QUORATE_UNSUPPORTED", "QUORATE_INVALID_REQUEST"):
+            if error.code not in ("QUORATE_UNSUPPORTED", "QUORATE_INVALID_REQUEST", "QUORATE_NO_LEADER"):
                 raise
-        self._unsupported_until = monotonic() + UNSUPPORTED_SECONDS
+            pause = NO_LEADER_SECONDS if error.code == "QUORATE_NO_LEADER" else UNSUPPORTED_SECONDS
+        self._unavailable_until = monotonic() + pause
         return None
 
     def give_back(self, topic: str, producer: Producer) -> None:

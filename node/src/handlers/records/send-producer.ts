@@ -9,6 +9,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { invalid, type SendRecord, shown } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
+import { type Task, within } from '../../api/task.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { partitionCountsOf } from '../../metadata/state.ts'
@@ -37,7 +38,31 @@ function* handleProducer(
     throw new QuorateError('QUORATE_UNSUPPORTED', `producers need feature level ${sizeLevel}`)
   const topic = yield* resolveTopic(context, request, request.topic, { forProduce: true })
   const topicId = context.cluster.topicIds.toClient(topic.id)
-  return { producer: `${yield* newProducerId(context)}-${topicId}-${topic.partitions.length}` }
+  return { producer: `${yield* promptProducerId(context)}-${topicId}-${topic.partitions.length}` }
+}
+
+/** The longest wait for the metadata log to allocate producer ids. */
+const allocationWaitMs = 2000
+
+/**
+ * Returns a producer id, or throws QUORATE_NO_LEADER early if the metadata log does not allocate one. A send does not need
+ * that log, so the client should have time left to send with an idempotency key instead.
+ */
+function* promptProducerId(context: WriteContext): Task<number> {
+  const waitMs = context.cluster.metadataLeader().node === undefined ? 0 : allocationWaitMs
+  const id = yield* within(waitMs, allocatedId(context))
+  if (id !== undefined) return id
+  const detail = 'metadata; no producer can be created now, so send with an idempotency key'
+  throw new QuorateError('QUORATE_NO_LEADER', detail)
+}
+
+function* allocatedId(context: WriteContext): Task<number | undefined> {
+  try {
+    return yield* newProducerId(context)
+  } catch (error) {
+    if (error instanceof QuorateError) return undefined
+    throw error
+  }
 }
 
 /** Returns the numbering of a request, or undefined if it has none. Throws if the fields are not valid. */
