@@ -5,6 +5,8 @@
 import { type ErrorCode, QuorateError, readBatchHeader, type WalkedBatch } from '@quorate/protocol'
 import { VarintReader } from '@quorate/protocol/private'
 import type { CallResult } from '../../api/request.ts'
+import { runTask, type Task, type TaskScope, waitFor } from '../../api/task.ts'
+import { invariant } from '../../observe/invariants.ts'
 import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { TimestampSpan } from '../../storage/log/log-view.ts'
@@ -23,9 +25,6 @@ export interface TimestampedOffset {
 export type TimestampAnswer =
   | { readonly found: TimestampedOffset | undefined }
   | { readonly error: ErrorCode }
-
-/** A search yields each call that it must wait for. It is resumed when that call runs its callback. */
-type Waits<Result> = Generator<(resume: () => void) => void, Result, void>
 
 const readBytes = 256 * 1024
 /** The number of records after which the event loop may get a turn. */
@@ -48,31 +47,26 @@ export function findTimestamp(
   wanted: number | 'highest',
   done: (answer: TimestampAnswer) => void,
 ): void {
-  const search = new TimestampSearch(leadership)
-  const waits = wanted === 'highest' ? search.highest() : search.first(wanted)
-  const resume = (): void => {
-    let step: ReturnType<typeof waits.next>
-    try {
-      step = waits.next()
-    } catch (error) {
-      if (!(error instanceof QuorateError)) throw error
-      done({ error: error.code })
-      return
-    }
-    if (step.done) done({ found: step.value })
-    else step.value(resume)
+  const scope: TaskScope = {
+    host: {
+      monotonicMs: () => leadership.clock.monotonicMs(),
+      after: () => invariant(false, 'a search by timestamp sets no timer'),
+    },
+    // Each step runs in the partition's actor, which a defect must restart.
+    failed: (error) => {
+      throw error
+    },
   }
-  resume()
+  runTask(scope, answerOf(new TimestampSearch(leadership), wanted), done)
 }
 
-function* resultOf<Result>(start: (done: (result: Result) => void) => void): Waits<Result> {
-  let result!: Result
-  yield (resume) =>
-    start((value) => {
-      result = value
-      resume()
-    })
-  return result
+function* answerOf(search: TimestampSearch, wanted: number | 'highest'): Task<TimestampAnswer> {
+  try {
+    return { found: yield* wanted === 'highest' ? search.highest() : search.first(wanted) }
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error
+    return { error: error.code }
+  }
 }
 
 class TimestampSearch {
@@ -99,7 +93,7 @@ class TimestampSearch {
    * Searches for an infinite timestamp, and then for the highest one that it has passed. That can fail again, because
    * the index still counts the records that have been deleted from a span.
    */
-  *highest(): Waits<TimestampedOffset | undefined> {
+  *highest(): Task<TimestampedOffset | undefined> {
     for (let wantedMs = unknownTimestamp; wantedMs >= 0; wantedMs = this.#passedMs) {
       const found = yield* this.first(wantedMs)
       if (found !== undefined) return found
@@ -107,7 +101,7 @@ class TimestampSearch {
     return undefined
   }
 
-  *first(wantedMs: number): Waits<TimestampedOffset | undefined> {
+  *first(wantedMs: number): Task<TimestampedOffset | undefined> {
     const { host, machine, clock } = this.#leadership
     this.#wantedMs = wantedMs
     this.#offset = 0
@@ -155,9 +149,9 @@ class TimestampSearch {
     return undefined
   }
 
-  *#inRange(range: KeptRange): Waits<TimestampedOffset | undefined> {
+  *#inRange(range: KeptRange): Task<TimestampedOffset | undefined> {
     const leadership = this.#leadership
-    const outcome = yield* resultOf<CallResult<readonly TimestampedOffset[]>>((done) =>
+    const outcome = yield* waitFor<CallResult<readonly TimestampedOffset[]>>((done) =>
       readRange(leadership, range, done),
     )
     if ('error' in outcome) {
@@ -175,7 +169,7 @@ class TimestampSearch {
   }
 
   /** Searches a span, and tells the log its highest timestamp. It gives up if a deletion has overtaken a read. */
-  *#inSpan(span: TimestampSpan): Waits<TimestampedOffset | undefined> {
+  *#inSpan(span: TimestampSpan): Task<TimestampedOffset | undefined> {
     const { host } = this.#leadership
     let highestMs = noTimestamp
     for (let index = span.firstIndex; index <= span.lastIndex; ) {
@@ -193,9 +187,9 @@ class TimestampSearch {
   }
 
   /** Reads at least one entry, unless retention or compaction has deleted the first one. */
-  *#read(index: number, lastIndex: number): Waits<readonly LogEntry[]> {
+  *#read(index: number, lastIndex: number): Task<readonly LogEntry[]> {
     const { host, runLater } = this.#leadership
-    const { error, entries } = yield* resultOf<{
+    const { error, entries } = yield* waitFor<{
       error: QuorateError | undefined
       entries: readonly LogEntry[]
     }>((done) =>
@@ -209,7 +203,7 @@ class TimestampSearch {
   }
 
   /** Returns the first match in a batch, or else the highest timestamp of all its records. */
-  *#inBatch(batch: ReadableBatch): Waits<TimestampedOffset | number> {
+  *#inBatch(batch: ReadableBatch): Task<TimestampedOffset | number> {
     const records = yield* this.#decode(batch)
     if (records === undefined) return this.#inUndecodable(batch)
     const reader = new VarintReader(records.bytes)
@@ -227,14 +221,14 @@ class TimestampSearch {
     return highestMs
   }
 
-  *#decode({ payload }: ReadableBatch): Waits<WalkedBatch | undefined> {
+  *#decode({ payload }: ReadableBatch): Task<WalkedBatch | undefined> {
     const { decoder, runLater } = this.#leadership
     const atOnce = decoder.atOnce(payload)
     // Count 64 decoded bytes like one record, because a few records can take long to decompress.
     if (typeof atOnce === 'object') this.#stepRecords += atOnce.bytes.byteLength >>> 6
     else yield* this.#pause()
     if (atOnce !== 'large') return atOnce
-    return yield* resultOf((done) =>
+    return yield* waitFor<WalkedBatch | undefined>((done) =>
       decoder.inTurn(payload, (large) => runLater(() => done(large))),
     )
   }
@@ -258,9 +252,9 @@ class TimestampSearch {
     return false
   }
 
-  *#pause(): Waits<void> {
+  *#pause(): Task {
     const leadership = this.#leadership
     this.#stepRecords = 0
-    yield (resume) => leadership.runLater(() => leadership.runPaced(resume))
+    yield* waitFor((resume) => leadership.runLater(() => leadership.runPaced(resume)))
   }
 }
