@@ -5,11 +5,11 @@ import { handlers } from '../../src/handlers/modules.ts'
 import { TestCluster } from './cluster.ts'
 
 test.each([
-  ['has just lost its quorum', 0, 2100],
-  ['has no leader', 3000, 50],
+  ['cannot commit', 'stall', 2100],
+  ['has no leader', 'crash', 50],
 ])(
   'a producer is refused early if the metadata log %s, and sends go on',
-  (_when, afterMs, withinMs) => {
+  (_when, fault, withinMs) => {
     const cluster = TestCluster.ready('http-producer', 3)
     const creator = cluster.client('n1')
     creator.create('jobs', { partitions: 1, replicas: 1 })
@@ -20,8 +20,11 @@ test.each([
       const pending = client.ask(apiSubject('send', 'jobs'), chunksOf(Buffer.from('a')), headers)
       return client.wait(pending, forMs).text
     }
-    for (const name of cluster.names) if (name !== leader) cluster.crash(name)
-    cluster.pass(afterMs)
+    for (const name of cluster.names.filter((each) => each !== leader)) {
+      if (fault === 'crash') cluster.crash(name)
+      else cluster.node(name).disk.stall(60_000)
+    }
+    if (fault === 'crash') cluster.pass(3000)
     // The operation has no NATS subject.
     vi.spyOn(handlers, 'send').mockImplementationOnce(function* (context, request) {
       yield* handlers['http-producer'](context, { ...request, body: undefined } as never)!
