@@ -227,6 +227,13 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     this.#meter.changed()
   }
 
+  discard(machine: PartitionMachine): boolean {
+    const keys = machine.part(idempotencyKeys)
+    if (keys.size === 0 || this.#options.shared.keyCapacity.hasRoomForSnapshots) return false
+    keys.discard()
+    return true
+  }
+
   begun(host: RaftHost): void {
     this.#options.hosted(host)
     // This actor may have been the leader before it restarted, so clear the node's leader hint.

@@ -56,6 +56,8 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   #tickAtMs = 0
   /** The membership driver of the current leadership. */
   #members: MembershipDriver | undefined
+  /** The commit index at which the machine was discarded to make room for a snapshot, until that is installed. */
+  #discardedAt: number | undefined
 
   constructor(
     key: ShardKey,
@@ -259,6 +261,8 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     switch (message.type) {
       case 'raft':
         host.receive(message.from, message.node, message.message)
+        // A new leader may still have the entries that the snapshot was to replace.
+        if (host.commit > (this.#discardedAt ?? host.commit)) this.#reload()
         return
       case 'completion':
         if (message.incarnation !== this.#context.incarnation) return
@@ -271,7 +275,8 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
         maintenance.checkpointSaved(message.index, message.error)
         return
       case 'checkpoint':
-        maintenance.checkpointNow(message.respond)
+        if (this.#discardedAt === undefined) maintenance.checkpointNow(message.respond)
+        else message.respond()
         return
       case 'tick':
         // After a stall, handle the replies that are waiting first, so that the tick sees no false timeout.
@@ -341,6 +346,11 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     host.releaseApplied()
   }
 
+  /** Restarts the actor, which then loads the discarded machine from disk again. */
+  #reload(): never {
+    throw new Error(`${this.#key}: a snapshot was abandoned, so the replica reloads its state`)
+  }
+
   #isLate(): boolean {
     return this.#context.clock.monotonicMs() - this.#tickAtMs > lateMs
   }
@@ -378,12 +388,19 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   // ── RaftHostOwner ──────────────────────────────────────────────────────────────────────────
 
   prepare(): StateSink {
+    const host = this.#host!
+    if (this.#discardedAt === undefined && this.#owner.discard?.(this.#machine!) === true) {
+      this.#discardedAt = host.commit
+      host.pauseApplying(true)
+    }
     return this.#builder.sink('snapshot')
   }
 
   installed(index: number): void {
     const machine = this.#builder.installed()
     this.#machine = machine
+    if (this.#discardedAt !== undefined) this.#host!.pauseApplying(false)
+    this.#discardedAt = undefined
     this.#maintenance!.restored(machine, index)
     this.event('snapshot.installed', { index })
     this.#owner.restored?.(machine)
@@ -402,6 +419,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
 
   apply(entries: readonly LogEntry[]): number {
     const { history, probe } = this.#options
+    if (this.#discardedAt !== undefined) this.#reload()
     const machine = this.#machine!
     const isShort = entries.length > 1 && probe.provoke('replica.apply-step-short')
     let workLeft = isShort ? 1 : stepWorkMax

@@ -55,6 +55,11 @@ export interface ShellOwner<Machine>
   readonly checkpointEntries: number
   /** Called with a machine that was recovered or built from a snapshot, before any entry is applied to it. */
   restored?(machine: Machine): void
+  /**
+   * Called when a snapshot begins to arrive. If two states may not fit into memory, the owner frees the bulk of this one
+   * and returns true. The machine then applies no more entries, and is not checkpointed.
+   */
+  discard?(machine: Machine): boolean
   /** Called when the replica has started. It may still have committed entries to apply. */
   begun(host: RaftHost): void
   /** Applies one entry. Throws MachineDisagreement if the replica must halt. */

@@ -18,6 +18,9 @@ export function partitionKeysMax(level: Pick<ClusterLevel, 'has'>): number {
     : Math.min(limits.idempotencyKeysMax, olderPartitionKeysMax)
 }
 
+/** Any node has room for a second copy of this many keys. */
+const fewKeys = 1_000_000
+
 export class KeyCapacity {
   /** The number of keys at which this node is full. */
   readonly limit: number
@@ -33,6 +36,11 @@ export class KeyCapacity {
 
   get isFull(): boolean {
     return this.used >= this.limit
+  }
+
+  /** True if replicas can keep their keys while they receive the snapshots that replace them. */
+  get hasRoomForSnapshots(): boolean {
+    return this.used <= Math.max(fewKeys, this.limit / 4)
   }
 
   /** Returns true if this node has become full, or has room again, since the last call. */

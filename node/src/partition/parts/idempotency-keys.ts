@@ -101,6 +101,12 @@ export class IdempotencyKeys implements Part<void> {
     return this.#isOver(this.#tables.stored.timeMsAfter(sweptRowsMax), logTimeMs)
   }
 
+  /** Frees the memory of all keys. The machine must not apply an entry or be checkpointed afterwards. */
+  discard(): void {
+    this.#tables.stored.clear()
+    this.#tables.delayed.clear()
+  }
+
   objection(): undefined {
     return undefined
   }

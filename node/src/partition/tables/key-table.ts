@@ -124,6 +124,14 @@ export class KeyTable implements LayeredTable<string, KeyedSend> {
     this.#trim()
   }
 
+  /** Deletes all rows at once. Frozen views keep theirs. */
+  clear(): void {
+    this.#pages.length = 0
+    this.#index = undefined
+    this.#size = this.#deleted = this.#oldestSlot = this.#compactAt = 0
+    this.#changes += 1
+  }
+
   /** The `timeMs` of the oldest row, or undefined if the table is empty. */
   get oldestTimeMs(): number | undefined {
     return this.#pages[0]?.timeMsAt(this.#findOldest())
