@@ -34,7 +34,7 @@ export interface HostedReplica {
         | 'inspect'
         | 'log'
         | 'applied'
-        | 'commit'
+        | 'isApplying'
         | 'evicted'
       >
     | undefined
