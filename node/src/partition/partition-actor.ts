@@ -52,6 +52,8 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   /** The numbers of idempotency keys and of producers that this replica has added to the node's counts. */
   #countedKeys = 0
   #countedProducers = 0
+  /** The number of keys that were freed for a snapshot. They still count until its own keys do, to keep their room. */
+  #discardedKeys = 0
   /** Messages that arrived before the log was recovered. */
   #early: Running[] = []
   /** The results of the entries that were applied since the last call of `applied`. */
@@ -80,9 +82,13 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     }
   }
 
-  /** A serving leader is not paced, because writes wait for it, and admission limits its backlog. */
+  /**
+   * A leader is not paced, because writes wait for it, and admission limits its backlog. The exception is one that has
+   * been elected with a long replay still to do.
+   */
   get pacer(): Pacer | undefined {
-    return this.leading ? undefined : this.#options.shared.pacer
+    const isUrgent = this.leading || (this.#leader && !this.#shell.host?.hasLongBacklog)
+    return isUrgent ? undefined : this.#options.shared.pacer
   }
 
   started(context: ActorContext<PartitionMessage>): void {
@@ -113,7 +119,8 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   #countRows(machine: PartitionMachine | undefined): void {
     const { keyCapacity, evictions } = this.#options.shared
-    const keys = machine?.part(idempotencyKeys).size ?? 0
+    const keys =
+      machine === undefined ? 0 : machine.part(idempotencyKeys).size + this.#discardedKeys
     const producerRows = machine?.part(producers).size ?? 0
     keyCapacity.used += keys - this.#countedKeys
     evictions.producers += producerRows - this.#countedProducers
@@ -224,12 +231,14 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   }
 
   restored(): void {
+    this.#discardedKeys = 0
     this.#meter.changed()
   }
 
   discard(machine: PartitionMachine): boolean {
     const keys = machine.part(idempotencyKeys)
     if (keys.size === 0 || this.#options.shared.keyCapacity.hasRoomForSnapshots) return false
+    this.#discardedKeys = keys.size
     keys.discard()
     return true
   }

@@ -199,12 +199,16 @@ export class RaftHost {
     const { lastIndex, cleanThrough } = this.log
     return this.applied === lastIndex && cleanThrough === Infinity && !this.#intake.isUnderWay
   }
+  /** True while applying the committed entries will take many more steps. */
+  get hasLongBacklog(): boolean {
+    return this.#feed.isReplaying
+  }
   /**
    * True while the replica has so much of its log to apply that it could not serve soon. It does not campaign meanwhile,
    * because another replica may be able to serve at once.
    */
   get isReplaying(): boolean {
-    return this.#feed.isReplaying && this.#raft.membership.peers.length > 0
+    return this.hasLongBacklog && this.#raft.membership.peers.length > 0
   }
   /** True if committed entries wait to be applied, other than the few that a follower defers on purpose. */
   get isApplying(): boolean {

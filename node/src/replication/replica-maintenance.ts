@@ -24,7 +24,6 @@ export interface MaintenanceOptions {
   readonly storage: Storage
   readonly probe: NodeProbe
   readonly host: RaftHost
-  readonly machine: MaintainedMachine
   rule(): Pick<RetentionInput, 'retentionMs' | 'retentionBytes' | 'deletedBelow' | 'compactedIndex'>
   readonly nodes: ShardNodes
   /** A leader considers a peer down if it has not answered for this long. */
@@ -113,9 +112,10 @@ export class ReplicaMaintenance {
    */
   #lastHandOver = { atMs: Number.NEGATIVE_INFINITY, failures: 0 }
 
-  constructor(options: MaintenanceOptions) {
+  /** The machine is not among the options, because they would keep it in memory after a snapshot has replaced it. */
+  constructor(machine: MaintainedMachine, options: MaintenanceOptions) {
     this.#options = options
-    this.#machine = options.machine
+    this.#machine = machine
     const { key, storage, host, checkpoint } = options
     const checkpointIndex = checkpoint?.index ?? 0
     this.#stateHas(checkpoint?.stateBytes ?? 0)

@@ -221,7 +221,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
     const { self, incarnation } = this.#context
     const { storage, nodes, timing, probe } = this.#options
     const owner = this.#owner
-    return new ReplicaMaintenance({
+    return new ReplicaMaintenance(machine, {
       key: this.#key,
       storage,
       probe,
@@ -232,7 +232,6 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
       silenceMs: timing.electionTimeoutMinMs,
       checkpointEntries: owner.checkpointEntries,
       host,
-      machine,
       checkpoint,
       freeze: () => owner.freeze(this.#machine!),
       work: (name, run) => this.#work(name, run),

@@ -83,7 +83,8 @@ describe('a replica on a node with millions of keys', () => {
     const respond = vi.fn()
     rig.ref.send({ type: 'checkpoint', respond })
     rig.turn()
-    expect([keys(), rig.fake.saves.length, respond.mock.calls.length]).toEqual([0, 0, 1])
+    // The freed key still counts, so that other partitions do not take the room that the snapshot needs.
+    expect([keys(), rig.fake.saves.length, respond.mock.calls.length]).toEqual([1, 0, 1])
     chunk(100)
     append(index, index + 1)
     expect([keys(), ...rig.failures]).toEqual([4])
