@@ -34,11 +34,12 @@ const confirmationsMax = 32
 const paceCheckMs = 100
 
 /**
- * Returns how long the coordinator waits for a node to confirm this many leaders. It allows a millisecond for each, in
- * steps of 100, and stays below the 10 seconds for which the backup command waits.
+ * Returns how long the coordinator waits for a node to confirm this many leaders. It allows 3 ms for each, in
+ * steps of 100 leaders, so that even a busy node need not hurry. It stays below the 10 seconds for which the backup
+ * command waits.
  */
 export function confirmTimeoutMs(leaders: number): number {
-  return Math.min(8000, limits.peerQuestionTimeoutMs + 100 * Math.floor(leaders / 100))
+  return Math.min(8000, limits.peerQuestionTimeoutMs + 300 * Math.floor(leaders / 100))
 }
 
 interface Pause {
