@@ -51,7 +51,8 @@ export const heldLimitTable = {
     unit: 'count',
     error: 'QUORATE_HELD_FULL',
     about:
-      'Decided transactions that one partition must still remember, as coordinator or participant.',
+      'Decided transactions that one partition must still remember, as coordinator or participant. ' +
+      'Aborted attempts count too, so a full table recovers only when the rate of attempts falls.',
   },
   deadlineAheadMsMax: {
     value: 360_000,
