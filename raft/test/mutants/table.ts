@@ -151,7 +151,7 @@ export const mutants: readonly Mutant[] = [
     bug: 8,
     harm: 'bytes that have arrived still count as on their way, until nothing is sent any more',
     file: 'progress.ts',
-    patches: [['this.inflightBytes -= this.sizes.shift() as number', 'this.sizes.shift()']],
+    patches: [['this.inflightBytes -= sizeBytes', '']],
     by: 'schedules',
     budget: 100,
   },

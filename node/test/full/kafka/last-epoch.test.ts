@@ -55,7 +55,10 @@ test('the successor of a producer with the last epoch gets a new producer id, an
   expect(new Set(refusals)).toEqual(new Set(['INVALID_PRODUCER_ID_MAPPING']))
   expect(zombie.init()).toBe('PRODUCER_FENCED')
   expect([next.add(0), next.end('commit')]).toEqual(['NONE', 'NONE'])
-  expect([brokers.values(), brokers.committed(), brokers.undecided()]).toEqual([
+  // After the restart, one fetch need not return both batches.
+  const first = brokers.values()
+  const values = [...first, ...brokers.values(0, first.length)]
+  expect([values, brokers.committed(), brokers.undecided()]).toEqual([
     ['committed', 'next'],
     -1,
     0,
