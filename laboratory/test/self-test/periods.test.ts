@@ -54,6 +54,7 @@ const periods: Readonly<Record<string, 'calendar' | 'timers' | 'option'>> = {
   'protocol/src/topic-options.ts defaultRetentionMs': 'calendar',
   'protocol/src/topic-options.ts defaultSegmentMs': 'calendar',
   'node/src/partition/delivery/delivery-service.ts restMs': 'timers',
+  'node/src/partition/eviction/evictions.ts crowdedSilenceMs': 'calendar',
   'node/src/partition/leases/flow.ts usualSpanMs': 'timers',
   'node/src/storage/folder/options.ts scrubCycleMs': 'option',
   'node/src/storage/scrubber.ts startPauseMs': 'timers',

@@ -185,12 +185,13 @@ describe('creation', () => {
   })
 
   test('of many the next are made when those before have a leader, or have had time for it', () => {
-    const topicId = rig.create('many', 400)
-    expect(rig.creations).toHaveLength(128)
+    const topicId = rig.create('many', 1024)
+    rig.create('more', 576)
+    expect(rig.creations).toHaveLength(512)
     for (const { done } of rig.creations.splice(0)) done()
     rig.turn()
     expect(rig.creations).toHaveLength(0)
-    for (let partition = 0; partition < 64; partition++) {
+    for (let partition = 0; partition < 256; partition++) {
       const message = { type: 'heartbeat', term: 1, commit: 0, read: 0 } as const
       const leader = rig.machine
         .replicasOf({ topicId, partition })
@@ -199,26 +200,26 @@ describe('creation', () => {
       ref.send({ type: 'raft', from: leader.replicaId, node: 'n2', message })
     }
     rig.turn()
-    expect(rig.creations).toHaveLength(64)
+    expect(rig.creations).toHaveLength(256)
     // Nobody leads the others.
     rig.pass(500)
-    expect(rig.creations).toHaveLength(64 + 128)
+    expect(rig.creations).toHaveLength(256 + 512)
     for (const { done } of rig.creations.splice(0)) done()
     rig.pass(500)
     for (const { done } of rig.creations.splice(0)) done()
     rig.turn()
-    expect(rig.directory.count('running')).toBe(400)
+    expect(rig.directory.count('running')).toBe(1600)
     expect(rig.directory.settled).toBe(true)
   })
 
   test('a node that is behind its peers does not wait for the leaders of their partitions', () => {
-    const topicId = rig.create('many', 200)
+    const topicId = rig.create('many', 800)
     const message = { type: 'vote-request', pre: true, term: 1, lastIndex: 0, lastTerm: 0 }
-    for (const replica of rig.directory.ofTopic(topicId).slice(0, 64))
+    for (const replica of rig.directory.ofTopic(topicId).slice(0, 256))
       keepVoteRequest(replica, { type: 'raft', from: 1, node: 'n2', message } as never)
     for (const { done } of rig.creations.splice(0)) done()
     rig.turn()
-    expect(rig.creations).toHaveLength(64)
+    expect(rig.creations).toHaveLength(256)
   })
 
   test('creating and deleting a topic looks at no partition and no replica of the other topics', () => {
@@ -301,10 +302,10 @@ describe('creation', () => {
   })
 
   test('a replica that is deleted while it waits for its turn is never created', () => {
-    rig.create('many', 130)
+    rig.create('many', 514)
     rig.remove('many')
     rig.pass(500)
-    expect(rig.creations).toHaveLength(128)
+    expect(rig.creations).toHaveLength(512)
     for (const { done } of rig.creations.splice(0)) done()
     rig.pass(1000)
     for (const { done } of rig.drops.splice(0)) done()
@@ -336,11 +337,11 @@ describe('start', () => {
     const waiting: (() => void)[] = []
     rig.isCaughtUp = false
     rig.caughtUp = (run) => waiting.push(run)
-    rig.create('many', 400)
+    rig.create('many', 1000)
     rig.pass(4000)
     for (const run of waiting) run()
     rig.turn()
-    expect(rig.creations).toHaveLength(128)
+    expect(rig.creations).toHaveLength(512)
   })
 
   test.each([true, false])(
