@@ -58,11 +58,7 @@ test('the successor of a producer with the last epoch gets a new producer id, an
   // After the restart, one fetch need not return both batches.
   const first = brokers.values()
   const values = [...first, ...brokers.values(0, first.length)]
-  expect([values, brokers.committed(), brokers.undecided()]).toEqual([
-    ['committed', 'next'],
-    -1,
-    0,
-  ])
+  expect([values, brokers.committed(), brokers.undecided()]).toEqual([['committed', 'next'], -1, 0])
 })
 
 test.each(['its own request', 'the deadline'])(
