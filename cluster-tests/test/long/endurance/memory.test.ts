@@ -114,8 +114,12 @@ test(
 
     for (const node of cluster.nodes) await node.kill()
     await Promise.all(cluster.nodes.map(({ id }) => cluster.restart(id)))
-    await expect.poll(() => isReplicated(client, 0), patiently).toBe(true)
     await producer.send(live, value)
+    // A node is ready before it has replayed its timers, but a partition accepts a record only afterwards.
+    const patient = client.producer({ deliveryTimeout: '5m' })
+    await Promise.all(
+      Array.from({ length: 12 }, (_, partition) => patient.send(bulk, value, { partition })),
+    )
     console.log(`peaks in MiB after a restart: ${peakMib().join(', ')}`)
 
     // A heap that was loaded from checkpoints is more compact, so it may have room again.
