@@ -12,6 +12,7 @@ import { type ContinuedTraffic, runRestored } from './restored-run.ts'
 
 /** A power cut hits a backup at most this long after its start. */
 const powerCutMsMax = 100
+const levelWaitMs = 10_000
 
 export class SimulatedBackups {
   /** How often each notable thing has happened, such as an incremental backup or a torn transaction. */
@@ -63,6 +64,9 @@ export class SimulatedBackups {
       const drawn = ids[random.integer('backup/restored', Math.max(ids.length, 1))]
       return this.#salvaged?.manifest.id ?? drawn
     })
+    // A cluster that was formed at a low feature level rises by one level a second.
+    if (isWhole && cluster.away.size === 0)
+      cluster.waitUntil(() => cluster.backups.hasLevel, levelWaitMs)
     const last = isWhole ? machine.take() : undefined
     if (last !== undefined) machine.verify(() => last.manifest.id)
     if (cluster.violated) return [...cluster.violations]

@@ -4,6 +4,7 @@ import type { Witness } from '@quorate/node/assembly/node-environment'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
 import { markScopeOf } from '@quorate/node/handlers/consumers/join'
 import { shardKey } from '@quorate/node/storage/log/log-entry'
+import { backupLevel } from '@quorate/protocol/private'
 import { CommitHistory, type HistoryPoint } from '../checkers/commit-history.ts'
 import type { SimulatedCluster } from './cluster.ts'
 
@@ -15,6 +16,11 @@ export class BackupWitness {
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster
+  }
+
+  /** Whether the cluster has reached the feature level that backups need. */
+  get hasLevel(): boolean {
+    return [...this.#nodes.values()].some(({ cluster }) => cluster.level.has(backupLevel))
   }
 
   /** Returns the observer of one node process. It passes everything on to `other`. */
