@@ -15,6 +15,7 @@ import { unknownTopic } from '../common/topic-lookup.ts'
 import { membersOf } from '../topics/describe.ts'
 import { askNodes } from './ask-nodes.ts'
 import {
+  containedIn,
   knowsLeaderFlag,
   type PartitionRange,
   type ReplicaRow,
@@ -129,17 +130,16 @@ function* survey(
   const rows = new Map(
     yield* mapInSteps([...answers], ([node, own]) => [node, byKey(own)] as const),
   )
-  const ranges = new Map(wanted.ranges.map((range) => [range[0], range]))
+  const isInPage = containedIn(wanted.ranges)
   const found: PartitionSurvey = { summaries: [], leaderless: 0, hasDoubt: false }
   let visited = 0
   for (const { id, name, partitions } of wanted.topics) {
-    const [, first = 0, last = -1] = ranges.get(id) ?? []
     for (const places of partitions) {
       if (visited++ % stepPartitions === 0) yield
       const { partition } = places
       const standing = standingOf(context, { rows, older }, id, places)
       if (standing.leader === undefined) found.leaderless += 1
-      if (partition >= first && partition <= last)
+      if (isInPage({ topicId: id, partition }))
         found.summaries.push(summaryOf(name, partition, standing))
       else if (standing.leading === undefined) found.hasDoubt = true
     }

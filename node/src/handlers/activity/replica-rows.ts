@@ -62,17 +62,22 @@ export const replicaRowsMethod: PeerMethod<RowsRequest, readonly ReplicaRow[], C
   serve: servedInSteps(rowsHere, liveTimeoutMs),
 }
 
+/** Returns a test of whether a partition lies in one of the ranges. Each topic may have at most one range. */
+export function containedIn(ranges: readonly PartitionRange[]): (shard: ShardId) => boolean {
+  const byTopic = new Map(ranges.map((range) => [range[0], range]))
+  return ({ topicId, partition }) => {
+    const range = byTopic.get(topicId)
+    return range !== undefined && partition >= range[1] && partition <= range[2]
+  }
+}
+
 function* rowsHere(
   { history, held }: Context,
   { topicId, page }: RowsRequest,
 ): Steps<ReplicaRow[]> {
   const all = topicId === undefined ? [...history.meters()] : history.metersOf(topicId)
   if (page === undefined) return yield* history.readOpen(all, rowOf)
-  const ranges = new Map(page.map((range) => [range[0], range]))
-  const isInPage = ({ topicId: id, partition }: ShardId): boolean => {
-    const range = ranges.get(id)
-    return range !== undefined && partition >= range[1] && partition <= range[2]
-  }
+  const isInPage = containedIn(page)
   const rows = yield* history.readOpen(
     all.filter(({ shard }) => isInPage(shard)),
     rowOf,
