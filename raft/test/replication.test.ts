@@ -249,7 +249,7 @@ describe('entries that have left memory', () => {
     const raft = { appendBytesMax: 10, inflightBytesMax: 80 }
     const solo = new Solo({ log: terms, base: 200, commit: 200, raft })
     solo.becomeLeader()
-    /** Answers every read with one entry, and returns the number of appends that are then in flight. */
+    /** Supplies one entry for each disk read that the leader requests, and returns how many appends are then in flight. */
     const fill = (): number => {
       while (progress(solo, 2).readingFrom > 0) {
         const at = progress(solo, 2).readingFrom

@@ -1,4 +1,4 @@
-// Runs fault plans whose traffic fills the tables of the nodes, and checks that together they meet every such limit.
+// Runs fault plans that lower the limits of the nodes' tables, and checks that some plan reaches each of these limits.
 import { at } from '@quorate/laboratory/self-test/draw/group-plans'
 import { withSmallTables } from '@quorate/laboratory/self-test/draw/table-plans'
 import { limits } from '@quorate/node/limits/limits'

@@ -15,7 +15,7 @@ import type { Steps } from '../text/steps.ts'
 export const turnMs = 10
 /** The time that one user gets before the next waiting user is served. */
 const sliceMs = 2
-/** Further unhurried work is treated like any other, because each piece that is under way holds memory. */
+/** The most jobs that `beginUnhurried` slows down at once. Further jobs run at normal speed, because each holds memory. */
 const unhurriedMax = 8
 
 /** Whose work it is. A caller without a login has a share of its own. */

@@ -58,7 +58,7 @@ const segmentRule: SegmentRule = {
   segmentMs: Number.MAX_SAFE_INTEGER,
 }
 
-/** The commands whose effect no replica reads. */
+/** The metadata commands that change nothing that a partition's replica depends on. They do not raise `settingsIndex`. */
 const bookkeeping: ReadonlySet<MetadataCommand['kind']> = new Set([
   'allocate-producer-ids',
   'set-backup-time',

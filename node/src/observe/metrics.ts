@@ -124,7 +124,7 @@ export class Metrics {
     }
   }
 
-  /** Works like `render`, but may pause in between, because dozens of families visit every replica of the node. */
+  /** Works like `render`, but may yield to the event loop, because dozens of metrics read every replica of the node. */
   *renderInSteps(): Generator<void, string, void> {
     this.#scrapes += 1
     let text = ''

@@ -501,7 +501,10 @@ export class RaftHost {
       this.#options.send(node, this.shard, this.replicaId, to, this.#marked(message))
   }
 
-  /** Adds the flag `replaying` to a reply if it applies, so that the leader stalls no writes for a futile transfer. */
+  /**
+   * Sets `replaying` on a reply while this replica replays its log. The leader then does not try to transfer the
+   * leadership here, which would block writes until the transfer timed out.
+   */
   #marked(message: RaftMessage<LogEntry>): RaftMessage<LogEntry> {
     if (message.type !== 'append-reply' && message.type !== 'heartbeat-reply') return message
     const isReported = this.isReplaying && this.#options.level?.has(sizeLevel) === true

@@ -11,7 +11,10 @@ interface Position {
 /** The share of `rollPointsMax` at which a leader has the list thinned. It is below the share that raises an alert. */
 const crowdedShare = 0.75
 
-/** Returns the `parts` for `thinnedRolls` if a list of this length must be thinned. Thinning leaves about half the limit at most. */
+/**
+ * Decides whether a log with `rollCount` segment ends must forget some of them. If so, it returns the argument `parts`
+ * for `thinnedRolls`, with which at most about half of `rollPointsMax` remain.
+ */
 export function dueThinning(rollCount: number): number | undefined {
   const { rollPointsMax } = limits
   return rollCount >= crowdedShare * rollPointsMax ? Math.ceil(rollPointsMax / 8) : undefined

@@ -47,7 +47,7 @@ function nodeProcess(side: WatchSide, bootId = 1) {
   }
 }
 
-/** Returns two nodes that vouch for a leader and its follower, and the heartbeat that has carried the list. */
+/** Returns a leader's node and its follower's node after they have exchanged their claims, and the heartbeat with those claims. */
 function vouching() {
   const [leading, following] = [nodeProcess('leading'), nodeProcess('following')]
   const [leader, follower] = [leading.claim(0), following.claim(0)]

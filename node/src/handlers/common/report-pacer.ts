@@ -10,7 +10,7 @@ import { finished, type Steps } from '../../text/steps.ts'
 
 /** A peer request does not say who has asked, so all reports have one account. */
 const allReports: Payer = { login: undefined, door: 'mesh', peer: 'all reports' }
-/** Further reports are not paced. That bounds the queue, and slows down the nodes that ask. */
+/** The most reports that are paced at once. Further reports are computed without a pause, which bounds the queue. */
 export const pacedReportsMax = 32
 
 type ReportHost = Pick<Host, 'monotonicMs' | 'nextTurn'>

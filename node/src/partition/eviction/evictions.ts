@@ -21,7 +21,7 @@ export interface EvictionLimits {
 const fewProducers = 1000
 /** The maximum number of producers that one log entry evicts. Most new producers then need no entry of their own. */
 const evictionsAtOnce = 32
-/** The heap that one row of a producer table takes on average. */
+/** The average number of bytes that one producer's state takes on the JavaScript heap. */
 const producerBytes = 512
 /** A node with too many producers evicts those that have been idle for this long, after which Kafka's clients resend nothing. */
 const crowdedSilenceMs = 120_000

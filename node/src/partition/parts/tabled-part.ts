@@ -35,7 +35,7 @@ type SectionRow = readonly [table: number, row?: Pick<Row<unknown, unknown>, 'ke
  */
 export const sweptRowsMax = 2048
 
-/** A node has thousands of tables of each format, so they share one function. */
+/** Caches the result of `rowSizerOf` for each row format, so that thousands of tables do not each allocate a closure. */
 const rowSizers = new WeakMap<object, (value: unknown) => number>()
 
 /** Returns a function that gives the size of a row in a checkpoint, including the number of its table. */

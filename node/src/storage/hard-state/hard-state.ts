@@ -250,7 +250,7 @@ export class HardStateActor implements Actor<HardStateMessage> {
     const usedBytes = this.#capacity * pairBytes
     this.#capacity += pairs
     if (this.#capacity * pairBytes <= this.#slots.byteLength) return
-    // The copy grows faster than the files, so that adding many replicas does not copy it again and again.
+    // The buffer gets twice the size that is needed, so that it is rarely reallocated while many replicas are added.
     const slots = new Uint8Array(2 * this.#capacity * pairBytes)
     slots.set(this.#slots.subarray(0, usedBytes))
     this.#slots = slots
