@@ -1,8 +1,9 @@
 // Storage lets go of the entries that it no longer needs, and tells followers when it has fallen behind.
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { IoGate } from '../../src/storage/disk/io-gate.ts'
+import { SegmentMove } from '../../src/storage/segments/segment-move.ts'
 import { makeRecords, metadata, smallOptions, TestNode } from './harness.ts'
 
 const sizes = (count: number): number[] => Array<number>(count).fill(4000)
@@ -45,6 +46,28 @@ test('the entries that start-up has read from the WAL leave memory once they are
   log.commit(30)
   node.run(5000)
   expect(await countAlive(entries)).toBeLessThan(3)
+})
+
+test('finished moves leave memory while the other logs of the same WAL file still move', async () => {
+  const node = new TestNode('many-logs').open()
+  const moves: WeakRef<object>[] = []
+  // A spy would keep the moves alive.
+  const { start } = SegmentMove.prototype
+  onTestFinished(() => void Object.assign(SegmentMove.prototype, { start }))
+  SegmentMove.prototype.start = function () {
+    moves.push(new WeakRef(this))
+    start.call(this)
+  }
+  const keys = Array.from({ length: 40 }, (_, at) => `${at + 1}-0`)
+  for (const [at, key] of keys.entries()) {
+    node.create(at + 1, 100 + at)
+    node.append([10], 1, key)
+  }
+  node.append(sizes(16), 1)
+  for (const key of keys) node.log(key).commit(1)
+  node.simulation.runUntilTrue(() => moves.length >= 30, 60_000)
+  expect(moves.length).toBeLessThan(keys.length)
+  expect(await countAlive(moves)).toBeLessThan(5)
 })
 
 test('a follower stops catching up at half the limit of pending writes, and takes nothing at the limit', () => {

@@ -27,8 +27,9 @@ export class Gatherer {
   #used = 0
   #openFrom = 0
 
-  constructor() {
-    this.#slab = new Uint8Array(slabBytes)
+  /** A gatherer that is often used for only a few bytes should begin with a smaller slab. */
+  constructor(firstSlabBytes: number = slabBytes) {
+    this.#slab = new Uint8Array(firstSlabBytes)
     this.#slabs.push(this.#slab)
   }
 

@@ -85,7 +85,7 @@ export class SegmentMove {
   readonly #through: number
   readonly #done: (outcome: MoveOutcome) => void
   readonly #moved: MovedSegment[] = []
-  readonly #gatherer = new Gatherer()
+  readonly #gatherer = new Gatherer(blockBytes)
   readonly #timestamps = new TimestampReader(() => !this.#options.isFarBehind())
   /** The value of `#timestamps.inflatedBytes` when the move last waited for the event loop or the disk. */
   #inflatedBytes = 0
@@ -316,7 +316,10 @@ export class SegmentMove {
             indexPosition,
             ended,
           }
-          this.#moved.push({ segment, isNew: part.isNew, state, run: indexer })
+          // The outcome waits for the moves of all other logs. The indexer would keep this move's buffers until then.
+          const { rows, maxTimestampsMs, hasHoles } = indexer
+          const run = { rows, maxTimestampsMs, hasHoles }
+          this.#moved.push({ segment, isNew: part.isNew, state, run })
           if (part.isNew) this.#syncName()
           else this.#nextFile()
         },
