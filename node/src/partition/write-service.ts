@@ -23,8 +23,9 @@ import type { LeaderAddress, LeaderContext, LeaderService } from './leader/leade
 import type { Admitted, BatchAdmission } from './machine/admission.ts'
 import type { ApplyResult } from './machine/machine.ts'
 import type { WriteCommand } from './partition-message.ts'
+import { evictedProducers } from './parts/evicted-producers.ts'
 import { idempotencyKeys } from './parts/idempotency-keys.ts'
-import { producers } from './parts/producers.ts'
+import { type EvictedProducer, producers } from './parts/producers.ts'
 import { receipts } from './parts/receipts.ts'
 import { schedules } from './parts/schedules.ts'
 
@@ -162,19 +163,22 @@ export class WriteService implements LeaderService {
     const { header, batch } = given
     const { producerId } = header
     const isAbsent = producerId >= 0 && !admission.part(producers).has(producerId)
-    if (isAbsent && mayEvictProducers(admission))
+    const position = isAbsent ? admission.part(evictedProducers).get(producerId) : undefined
+    const evicted = position && { position, index: run.nextIndex - 1 }
+    if (isAbsent && evicted === undefined && mayEvictProducers(admission))
       this.#evictions.makeRoomForProducer(producerId, new CompoundDraft(run, admission), probe)
-    const decision = admission.admit(header, run.appendTimeMs)
+    const decision = admission.admit(header, run.appendTimeMs, evicted)
     // The mark tells the Kafka door that a resend matches its original, although the offset is unknown.
     const isMarked = decision.kind === 'duplicate' && (given.marksResend || decision.wasEvicted)
     const write = isMarked ? marked(given) : given
     const refusal = decision.kind === 'duplicate' ? undefined : this.#leadership.intakeRefusal()
     if (refusal !== undefined) this.#queue.refuse(write, 'QUORATE_OVERLOADED', undefined, refusal)
     else if (write.bundle !== undefined && decision.kind !== 'refused') {
-      this.#admitBundle(write, write.bundle, decision, new CompoundDraft(run, admission))
+      this.#admitBundle(write, write.bundle, decision, new CompoundDraft(run, admission), evicted)
     } else if (write.transaction !== undefined && decision.kind !== 'refused') {
-      this.#hold(write, write.transaction, new CompoundDraft(run, admission))
+      this.#hold(write, write.transaction, new CompoundDraft(run, admission), evicted)
     } else if (decision.kind === 'append') {
+      if (evicted) this.#restore(evicted, new CompoundDraft(run, admission))
       const { baseOffset } = decision
       const payload = stampBatch(batch, baseOffset, host.term)
       const entry = run.addRecords(payload, { baseOffset, lastOffsetDelta: header.lastOffsetDelta })
@@ -195,10 +199,24 @@ export class WriteService implements LeaderService {
     }
   }
 
+  /**
+   * Moves an evicted producer back into the producer table. Only a new batch may cause that. If resends and refused writes
+   * added entries too, clients that retry could add them faster than the log commits them, and never get an answer.
+   */
+  #restore({ position }: EvictedProducer, draft: CompoundDraft): void {
+    this.#evictions.makeRoomForProducer(position.producerId, draft, this.#leadership.probe)
+  }
+
   /** Holds a batch of a Kafka transaction, or answers a duplicate. Its sequence number must not have been refused. */
-  #hold(write: WriteCommand, open: OpenKafkaTransaction, draft: CompoundDraft): void {
+  #hold(
+    write: WriteCommand,
+    open: OpenKafkaTransaction,
+    draft: CompoundDraft,
+    evicted: EvictedProducer | undefined,
+  ): void {
     const { host, held } = this.#leadership
-    const verdict = draft.part(producers).judge(write.header, draft.logTimeMs)
+    const verdict = draft.part(producers).judge(write.header, draft.logTimeMs, evicted)
+    if (evicted && verdict.kind !== 'duplicate') this.#restore(evicted, draft)
     const index = verdict.kind === 'duplicate' ? verdict.index : draft.index
     const result =
       verdict.kind === 'duplicate'
@@ -215,6 +233,7 @@ export class WriteService implements LeaderService {
     bundle: Bundle,
     decision: Admitted,
     draft: CompoundDraft,
+    evicted: EvictedProducer | undefined,
   ): void {
     const { host, clusterTimeMs } = this.#leadership
     const config = this.#leadership.config()
@@ -229,6 +248,7 @@ export class WriteService implements LeaderService {
       this.#queue.refuse(write, 'QUORATE_OVERLOADED', undefined, overdueTicksDetail)
       return
     }
+    if (evicted && !isResend) this.#restore(evicted, draft)
     const index = isResend ? decision.index : draft.index
     const result = {
       receipts: isResend

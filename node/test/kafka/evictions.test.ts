@@ -1,7 +1,8 @@
 // Tests what a new producer or transactional id sees when a table is full, and what an evicted one sees when it returns.
 
 import { chunksOf, encodeBatch } from '@quorate/protocol'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { Evictions } from '../../src/partition/eviction/evictions.ts'
 import { TestCluster } from '../node/cluster.ts'
 import { changeLimits } from './mixed-rig.ts'
 import { errorIn } from './topics-rig.ts'
@@ -158,6 +159,22 @@ describe('a full producer table', () => {
       'OUT_OF_ORDER_SEQUENCE_NUMBER',
     ])
     expect(brokers.values()).toHaveLength(5)
+  })
+
+  test('logs nothing for the resends and refused batches of evicted producers', () => {
+    changeLimits({ producersMax: 1 })
+    const brokers = start()
+    expect([1, 2, 3].map((id) => send(brokers, id, 0))).toEqual([0, 1, 2])
+    const restore = vi.spyOn(Evictions.prototype, 'makeRoomForProducer')
+    onTestFinished(() => restore.mockRestore())
+    expect([send(brokers, 1, 0), send(brokers, 2, 0), send(brokers, 1, 5)]).toEqual([
+      -1,
+      -1,
+      'OUT_OF_ORDER_SEQUENCE_NUMBER',
+    ])
+    expect(restore).not.toHaveBeenCalled()
+    expect(send(brokers, 1, 1)).toBe(3)
+    expect(restore).toHaveBeenCalledOnce()
   })
 
   test('lets an open transaction go on, and keeps a late batch out of the next one', () => {

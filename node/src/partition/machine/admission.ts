@@ -11,7 +11,12 @@ import type { NodeProbe } from '../../observe/probes.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { HeldChange } from '../parts/held-change.ts'
 import type { Part, PartKind } from '../parts/part.ts'
-import { producers, type SequenceVerdict, tableFull } from '../parts/producers.ts'
+import {
+  type EvictedProducer,
+  producers,
+  type SequenceVerdict,
+  tableFull,
+} from '../parts/producers.ts'
 import type { PartitionMachine } from './machine.ts'
 
 /**
@@ -93,11 +98,11 @@ export class BatchAdmission {
 
   /**
    * Decides whether a batch is new, a duplicate or refused. `appendTimeMs` must be the time that its entry
-   * will carry.
+   * will carry. If the producer is `evicted`, the caller must restore it before it appends the batch.
    */
-  admit(header: BatchHeader, appendTimeMs: number): Admitted {
+  admit(header: BatchHeader, appendTimeMs: number, evicted?: EvictedProducer): Admitted {
     const table = this.#end.part(producers)
-    const judged = table.judge(header, appendTimeMs)
+    const judged = table.judge(header, appendTimeMs, evicted)
     const isTooNew =
       judged.kind === 'next' && judged.givesUp === true && !this.#level.has(givesUpSilent)
     const verdict = isTooNew ? tableFull(table.size) : judged

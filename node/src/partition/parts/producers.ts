@@ -58,6 +58,13 @@ export interface ProducerState {
   readonly window: readonly RememberedBatch[]
 }
 
+/** What is known about a producer that is not in the table, because it has been evicted. */
+export interface EvictedProducer {
+  readonly position: ProducerPosition
+  /** A log index at or after the producer's last batch. */
+  readonly index: number
+}
+
 export type SequenceVerdict =
   /**
    * The batch is new. `givesUp` means that the table is full, so the producer that has been idle longest is
@@ -162,14 +169,9 @@ export class ProducerTable implements Part<number> {
   change(change: HeldChange, { index, endOffset, appendTimeMs }: ChangeStep): string | undefined {
     if (change.kind === 'evict-producer') this.#producers.delete(change.producerId)
     if (change.kind === 'restore-producer') {
-      const { producerId, producerEpoch: epoch, accepted, counts } = change
+      const { producerId } = change
       if (this.has(producerId)) return `producer ${producerId} is restored, but is in the table`
-      const window = counts.map((count, at) => {
-        const first = counts.slice(at).reduce((end, each) => end - each, accepted)
-        return { first, count, baseOffset: lostOffset, index }
-      })
-      const lastAppendTimeMs = appendTimeMs - this.#jumpsMs
-      this.#producers.set(producerId, { epoch, accepted, lastAppendTimeMs, window })
+      this.#producers.set(producerId, restoredState(change, index, appendTimeMs - this.#jumpsMs))
     }
     if (change.kind !== 'bundle' && change.kind !== 'kafka-hold') return undefined
     const [header, offset] =
@@ -217,8 +219,11 @@ export class ProducerTable implements Part<number> {
     this.#table.set(reader.uint64(), readProducer(reader))
   }
 
-  /** Returns the verdict that the batch would get if it were appended now. It changes nothing. */
-  judge(header: Sequenced, appendTimeMs: number): SequenceVerdict {
+  /**
+   * Returns the verdict that the batch would get if it were appended now. It changes nothing. Pass `evicted` if the
+   * batch's producer has been evicted.
+   */
+  judge(header: Sequenced, appendTimeMs: number, evicted?: EvictedProducer): SequenceVerdict {
     const { producerId, producerEpoch, baseSequence } = header
     if (producerId < 0) return next
     if (producerEpoch < 0 || baseSequence < 0) {
@@ -227,7 +232,9 @@ export class ProducerTable implements Part<number> {
         `producer ${producerId} sent no epoch or sequence number`,
       )
     }
-    const known = this.#producers.get(producerId)
+    const known = evicted
+      ? restoredState(evicted.position, evicted.index, appendTimeMs - this.#jumpsMs)
+      : this.#producers.get(producerId)
     if (known === undefined || this.#isExpired(known, appendTimeMs)) {
       return this.#judgeNewcomer(header, known !== undefined, appendTimeMs)
     }
@@ -311,6 +318,19 @@ export class ProducerTable implements Part<number> {
       this.#producers.delete(oldest.key)
     }
   }
+}
+
+/** Returns the state of an evicted producer, all of whose batches are at or before `index`. */
+function restoredState(
+  { producerEpoch: epoch, accepted, counts }: ProducerPosition,
+  index: number,
+  lastAppendTimeMs: number,
+): ProducerState {
+  const window = counts.map((count, at) => {
+    const first = counts.slice(at).reduce((end, each) => end - each, accepted)
+    return { first, count, baseOffset: lostOffset, index }
+  })
+  return { epoch, accepted, lastAppendTimeMs, window }
 }
 
 export function tableFull(producers: number): SequenceVerdict & { readonly kind: 'refused' } {
