@@ -34,11 +34,7 @@ const smallTables: Readonly<Record<TableName, SmallTable>> = {
     isUsed: (plan) => mayRefuseTransactions(plan) && !hasGroups(plan),
   },
   openTransactionsMax: { sizes: [1, 3], isUsed: mayRefuseTransactions },
-  // Each attempt that times out is remembered too, so the retries of the relay's eight handlers would keep it full for ever.
-  recentTransactionsMax: {
-    sizes: [10, 30],
-    isUsed: (plan) => mayRefuseTransactions(plan) && !plan.timers?.relay,
-  },
+  recentTransactionsMax: { sizes: [10, 30], isUsed: mayRefuseTransactions },
   compactionMapBytes: { sizes: [1], isUsed: ({ compaction }) => compaction !== undefined },
   rollPointsMax: { sizes: [16], isUsed: () => true },
 }

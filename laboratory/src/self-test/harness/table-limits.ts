@@ -12,6 +12,8 @@ const lasting: readonly TableName[] = [
   'delayedRecordsMax',
   'timersMax',
   'heldBytesMax',
+  // Decided half messages stay for an hour. At the real limits, `decisionsMax` evicts them before they fill this table.
+  'recentTransactionsMax',
 ]
 
 export class TableLimits {
