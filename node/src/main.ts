@@ -15,7 +15,7 @@ import { useFastCrc } from './assembly/fast-crc.io.ts'
 import { memoryLimits } from './assembly/memory-limits.io.ts'
 import { BrokerNode } from './assembly/node.ts'
 import type { NodeEnvironment, NodeOptions } from './assembly/node-environment.ts'
-import { postponeOptimization, setV8Flags } from './assembly/v8-flags.io.ts'
+import { setV8Flags, tuneForReplicas } from './assembly/v8-flags.io.ts'
 import { version } from './assembly/version.ts'
 import { type HttpDoor, openHttpDoor } from './doors/http/http.io.ts'
 import type { NatsPages } from './doors/http/routes.ts'
@@ -179,7 +179,7 @@ class ServerProcess {
       auditLog: this.#auditLog,
       certificate: this.#tls.certificate,
       inflater,
-      postponeOptimization,
+      tuneForReplicas,
       hashPassword: (password, salt, done) =>
         pbkdf2(
           password,

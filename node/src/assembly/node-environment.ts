@@ -40,8 +40,8 @@ export interface NodeEnvironment {
   hashPassword?(password: string, salt: string, done: (salted: Uint8Array) => void): void
   /** Decompresses large batches without blocking. Without it, the node decodes every batch at once. */
   readonly inflater?: Inflater
-  /** Called repeatedly while the node starts or elects many replicas, whose code is not worth optimizing fully. */
-  postponeOptimization?(): void
+  /** Adapts the JavaScript engine to the number of replicas. It is called before the node starts further ones. */
+  readonly tuneForReplicas?: (count: number) => void
   readonly log: EventLog
   /** The log for audit events, which are written at every log level but `silent`. The default is `log`. */
   readonly auditLog?: EventLog

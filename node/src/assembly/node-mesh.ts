@@ -8,7 +8,6 @@ import type { PeerMethod, Peers } from '../api/peers.ts'
 import type { MeshEvents, PeerRequest } from '../mesh/events.ts'
 import { Mesh } from '../mesh/mesh.ts'
 import { keepVoteRequest } from '../partition/partition-directory.ts'
-import { campaignsMax } from '../replication/election-queue.ts'
 import { idleShardsPerWave } from '../replication/peer-watch.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
 import { type LogEntry, metadataShard, type ShardId, shardKey } from '../storage/log/log-entry.ts'
@@ -140,7 +139,6 @@ function replaceLeadersOn(parts: MeshParts & Receivers, node: string, isSilent: 
     if (host?.leaderNode === undefined) return true
     return host.leaderNode === node && (host.isActive || idleLeft-- > 0)
   })
-  if (affected.length > campaignsMax) parts.environment.postponeOptimization?.()
   for (const { ref } of affected) ref?.reply(message)
 }
 

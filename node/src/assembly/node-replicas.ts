@@ -175,8 +175,7 @@ export function spawnSupervisor(
     () => parts.open.mesh().flushSigns(),
     () => parts.liveness.heartbeatSlackMs(),
   )
-  const { host, postponeOptimization } = parts.environment
-  const elections = new ElectionQueue(host, parts.options.timing, parts.probe, postponeOptimization)
+  const elections = new ElectionQueue(parts.environment.host, parts.options.timing, parts.probe)
   const idle = new IdleReplicas({
     host: parts.environment.host,
     clusterClock: leadership.clocks,
@@ -197,7 +196,7 @@ export function spawnSupervisor(
             (lost) => lost.replicaId === replicaId && shardKey(lost.shard) === shardKey(shard),
           ),
         executedIndex: opened.executedIndex,
-        startingMany: () => parts.environment.postponeOptimization?.(),
+        hosting: parts.environment.tuneForReplicas,
         metadata: () => parts.machine,
         level: parts.level,
         shared: parts.shared,

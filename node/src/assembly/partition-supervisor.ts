@@ -74,8 +74,8 @@ export interface SupervisorOptions extends PartitionDependencies {
   removed(topicId: number, replicaId?: number): void
   /** Asks the metadata log to replace a replica that should exist but does not. Called once per lost replica. */
   lost(shard: ShardId, replicaId: number): void
-  /** Called repeatedly while many replicas are being started. */
-  startingMany?(): void
+  /** Called before replicas are started, with the number that the node will then have. */
+  readonly hosting?: ((replicas: number) => void) | undefined
 }
 
 /** A replica that is in the `PartitionDirectory`, but has not been started yet. */
@@ -112,7 +112,6 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   readonly #start = new PacedStart({
     begin: (replica, assignment) => this.#begin(replica, assignment),
     waitMore: (delayMs) => this.#context.setTimer('more', delayMs, { type: 'begin-more' }),
-    startingMany: () => this.#options.startingMany?.(),
   })
   #failed: (() => void)[] = []
 
@@ -255,6 +254,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     const mayCreate = isCaughtUp() || this.#directory.reconciledIndex >= this.#caughtUpIndex
     const mustWait = ([{ state }]: NewReplica): boolean => state === 'creating' && !mayCreate
     this.#deferred = all.filter(mustWait)
+    if (added.length > 0) this.#options.hosting?.(this.#directory.size)
     this.#start.add(all.filter((each) => !mustWait(each)))
     if (wasWaiting || this.#deferred.length === 0) return
     const { self } = this.#context
@@ -548,7 +548,6 @@ interface PacedStartOwner {
   begin(replica: HostedReplica, assignment: Assignment): void
   /** Schedules a call to `PacedStart.more`, which starts the next wave of replicas, after `delayMs`. */
   waitMore(delayMs: number): void
-  startingMany(): void
 }
 
 /**
@@ -583,7 +582,6 @@ class PacedStart {
   /** Called when a replica needs no election of its own any more, or will not run at all. */
   ended(replica: HostedReplica): void {
     if (!this.#open.delete(replica)) return
-    if (this.#open.size > openMax) this.#owner.startingMany()
     if (this.#open.size <= waveSizeOf(this.#waiting[0]) / 2) this.#next()
   }
 
@@ -596,7 +594,6 @@ class PacedStart {
     if (this.#waiting.length === 0) return
     const end = this.#waiting.findIndex((each, at) => this.#open.size + at >= waveSizeOf(each))
     const next = this.#waiting.splice(0, end === -1 ? this.#waiting.length : end)
-    if (this.#waiting.length > 0 || next.length > openMax) this.#owner.startingMany()
     for (const [replica] of next) this.#open.add(replica)
     if (this.#waiting.length > 0) this.#owner.waitMore(leaderWaitMs)
     for (const [replica, assignment] of next) this.#owner.begin(replica, assignment)

@@ -4,14 +4,11 @@
 // receives about 100 MiB of them each second. A minor collection frees the buffers that have died young in a few
 // milliseconds, whereas a full one visits the whole heap. The caches therefore drop records early, and these flags make
 // a minor collection come before a full one.
+import { availableParallelism } from 'node:os'
 import { PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { nativeBytes } from '../observe/memory-meter.io.ts'
 import type { MemoryMeter } from '../observe/memory-meter.ts'
-
-const usualTiers = '--no-maglev --invocation-count-for-turbofan=400'
-/** The top tier must stay enabled, because mid-tier code that is compiled without it would never be replaced. */
-const postponedTiers = '--maglev --invocation-count-for-turbofan=30000'
 
 const flags = [
   // By default, V8 starts a full collection for every 64 MiB of new buffers, however large the heap is. This flag counts
@@ -21,9 +18,29 @@ const flags = [
   '--scavenger-max-new-space-capacity-mb=16',
   // A write passes once through several hundred short functions, which by default stay in the mid-tier compiler for more
   // than 10,000 writes. That compiler does not inline stores to private fields, so the top tier takes its place.
-  usualTiers,
+  '--no-maglev --invocation-count-for-turbofan=400',
   // Optimized code is discarded when the last object of a shape that it uses is gone, for example between two groups.
   '--retain-maps-for-n-gc=100',
+] as const
+
+/**
+ * Limits the garbage collector to one helper thread. V8 uses four, however few cores there are, and the event loop then
+ * gets only a fifth of the process's CPU time until a full collection ends.
+ */
+const oneHelperFlag = '--optimize-gc-for-battery'
+/** The number of cores that the event loop and all of V8's helper threads can use at once. */
+const ampleCores = 5
+
+/** The number of replicas from which `manyReplicasFlags` apply. */
+const manyReplicas = 256
+const manyReplicasFlags = [
+  // A report, a backup or a failover calls hundreds of functions once for each replica, which makes them all look hot at
+  // the same moment. The top-tier compiler would take more CPU time than the work itself, so it gets only functions that
+  // stay hot. It must remain enabled, because mid-tier code that is compiled without it would never be replaced.
+  '--maglev --invocation-count-for-turbofan=30000',
+  // V8 allocates directly in the old generation where many earlier objects have survived. After thousands of replicas
+  // have started, that would apply to short-lived objects too, which only a full collection can then free.
+  '--no-allocation-site-pretenuring',
 ] as const
 
 /** The size at which each half of the young generation stops growing. V8 would let it reach 64 MiB. */
@@ -46,33 +63,21 @@ const measuredVersion = /^24\./
 export function setV8Flags(meter: MemoryMeter, processBytes: number): void {
   if (!measuredVersion.test(process.versions.node)) return
   for (const flag of flags) setFlagsFromString(flag)
+  if (availableParallelism() < ampleCores) setFlagsFromString(oneHelperFlag)
   updateAfterCollections('--heap-growing-percent', () => heapGrowingPercent(meter, processBytes))
   const options = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
   if (/semi[-_]space/.test(options)) return
   updateAfterCollections('--semi-space-growth-factor', semiSpaceGrowthFactor)
 }
 
-const postponementMs = 2500
-let postponement: NodeJS.Timeout | undefined
+let hasManyReplicas = false
 
-/**
- * Makes V8 use its mid-tier compiler instead of the top tier, until `postponementMs` after the last call. Code that is
- * already optimized stays so, and a function that is called 30,000 more times still reaches the top tier.
- *
- * Starting or electing a thousand replicas makes hundreds of functions look hot that are then rarely called again. The
- * top tier would take twice as much CPU time as the work itself.
- */
-export function postponeOptimization(): void {
+/** Sets `manyReplicasFlags` for the rest of the process, once `count` is large. Code that is already optimized stays so. */
+export function tuneForReplicas(count: number): void {
+  if (hasManyReplicas || count < manyReplicas) return
+  hasManyReplicas = true
   if (!measuredVersion.test(process.versions.node)) return
-  if (postponement !== undefined) {
-    postponement.refresh()
-    return
-  }
-  setFlagsFromString(postponedTiers)
-  postponement = setTimeout(() => {
-    postponement = undefined
-    setFlagsFromString(usualTiers)
-  }, postponementMs).unref()
+  for (const flag of manyReplicasFlags) setFlagsFromString(flag)
 }
 
 /** Sets a V8 flag to the result of `wantedValue`, and recomputes it after every garbage collection. */

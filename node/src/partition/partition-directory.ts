@@ -67,6 +67,12 @@ export class PartitionDirectory {
   reconciledIndex = 0
   /** The replicas by topic id, then by partition. */
   readonly #topics = new Map<number, (HostedReplica | undefined)[]>()
+  #size = 0
+
+  /** The number of replicas, in any state. */
+  get size(): number {
+    return this.#size
+  }
 
   get({ topicId, partition }: ShardId): HostedReplica | undefined {
     return this.#topics.get(topicId)?.[partition]
@@ -80,6 +86,7 @@ export class PartitionDirectory {
   put(replica: HostedReplica): void {
     const { topicId, partition } = replica.shard
     const partitions = this.#topics.get(topicId)
+    if (partitions?.[partition] === undefined) this.#size += 1
     if (partitions !== undefined) partitions[partition] = replica
     else {
       const added: (HostedReplica | undefined)[] = []
@@ -90,7 +97,8 @@ export class PartitionDirectory {
 
   remove({ topicId, partition }: ShardId): void {
     const partitions = this.#topics.get(topicId)
-    if (partitions === undefined) return
+    if (partitions?.[partition] === undefined) return
+    this.#size -= 1
     delete partitions[partition]
     if (!partitions.some((replica) => replica !== undefined)) this.#topics.delete(topicId)
   }

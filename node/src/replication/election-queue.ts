@@ -28,17 +28,9 @@ export class ElectionQueue {
   /** The waiting replicas, oldest first. */
   readonly #active = new Set<Campaigner>()
   readonly #idle = new Set<Campaigner>()
-  readonly #electingMany: (() => void) | undefined
   #hasTimer = false
 
-  /** `electingMany` is called whenever an election ends while others wait. */
-  constructor(
-    host: Pick<Host, 'monotonicMs' | 'setTimer'>,
-    timing: RaftTiming,
-    probe: NodeProbe,
-    electingMany?: () => void,
-  ) {
-    this.#electingMany = electingMany
+  constructor(host: Pick<Host, 'monotonicMs' | 'setTimer'>, timing: RaftTiming, probe: NodeProbe) {
     this.#host = host
     this.#timing = timing
     this.#probe = probe
@@ -64,9 +56,7 @@ export class ElectionQueue {
   leave(replica: Campaigner): void {
     this.#active.delete(replica)
     this.#idle.delete(replica)
-    if (!this.#running.delete(replica)) return
-    if (this.#active.size + this.#idle.size > 0) this.#electingMany?.()
-    this.#inviteNext()
+    if (this.#running.delete(replica)) this.#inviteNext()
   }
 
   #inviteNext(): void {
