@@ -37,14 +37,14 @@ function cut(count: number, answerMs: (partition: number) => number) {
 }
 
 test('thousands of leaders ask their quorums a few at a time, and get the time that this takes', () => {
-  expect(cut(5000, () => 20)).toEqual({ askingMax: 32, unconfirmed: 0 })
+  expect(cut(5000, () => 5)).toEqual({ askingMax: 8, unconfirmed: 0 })
 })
 
 test('a busy node with 1,700 leaders lets no more of them ask at a time', () => {
-  expect(cut(1700, () => 45)).toEqual({ askingMax: 32, unconfirmed: 0 })
+  expect(cut(1700, () => 15)).toEqual({ askingMax: 8, unconfirmed: 0 })
 })
 
-test.each([55, 70, 99, 150, 300])(
+test.each([25, 45, 70, 99, 150, 300])(
   'leaders whose quorums answer after %i ms are all confirmed',
   (answerMs) => {
     expect(cut(1700, () => answerMs).unconfirmed).toBe(0)

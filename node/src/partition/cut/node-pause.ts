@@ -26,7 +26,7 @@ const confirmShare = 0.75
  * The number of leaders that ask their quorums at a time. If thousands asked at once, sends and heartbeats would wait
  * for all of their messages.
  */
-const confirmationsMax = 32
+const confirmationsMax = 8
 /**
  * The interval at which a node checks its pace. If it would miss its deadline, because the network is slow or some leaders
  * have no quorum, `confirmationsMax` more leaders may ask at a time.
