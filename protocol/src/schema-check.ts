@@ -69,15 +69,18 @@ function read(schema: JsonSchema, value: unknown): unknown {
 
 function readShape(schema: JsonSchema, value: unknown): unknown {
   if (schema.tag !== undefined) return readTagged(schema.tag, schema.anyOf ?? [], value)
-  for (const option of schema.anyOf ?? []) {
+  if (schema.anyOf !== undefined) return readAnyOf(schema, schema.anyOf, value)
+  if (!fits(schema, value)) return new Mismatch(`must be ${ruleOf(schema)}`)
+  if (schema.type === 'array') return readItems(schema, value as unknown[])
+  return schema.type === 'object' ? readFields(schema, value as JsonObject) : value
+}
+
+function readAnyOf(schema: JsonSchema, options: readonly JsonSchema[], value: unknown): unknown {
+  for (const option of options) {
     const result = read(option, value)
     if (!(result instanceof Mismatch)) return result
   }
-  if (schema.anyOf !== undefined || !fits(schema, value)) {
-    return new Mismatch(`must be ${ruleOf(schema)}`)
-  }
-  if (schema.type === 'array') return readItems(schema, value as unknown[])
-  return schema.type === 'object' ? readFields(schema, value as JsonObject) : value
+  return new Mismatch(`must be ${ruleOf(schema)}`)
 }
 
 function readTagged(tag: string, options: readonly JsonSchema[], value: unknown): unknown {
@@ -96,10 +99,12 @@ function compiled(source: string): RegExp {
   return patterns.get(source)!
 }
 
+function within(size: number, min = -Infinity, max = Infinity): boolean {
+  return size >= min && size <= max
+}
+
 /** Checks the type and the bounds of the value itself, but not its items or fields. */
 function fits(schema: JsonSchema, value: unknown): boolean {
-  const within = (size: number, min = -Infinity, max = Infinity): boolean =>
-    size >= min && size <= max
   switch (schema.type) {
     case 'string':
       return (
@@ -124,9 +129,10 @@ function fits(schema: JsonSchema, value: unknown): boolean {
 
 function readItems(list: JsonSchema, items: readonly unknown[]): unknown[] | Mismatch {
   const kept: unknown[] = []
-  for (const [index, item] of items.entries()) {
-    const schema = list.prefixItems?.[index] ?? list.items ?? {}
-    const result = read(schema, item)
+  const { prefixItems, items: ofOthers = {} } = list
+  for (let index = 0; index < items.length; index += 1) {
+    const schema = prefixItems?.[index] ?? ofOthers
+    const result = read(schema, items[index])
     if (!(result instanceof Mismatch)) kept.push(result)
     else if (!schema.ignoreInvalid) return below(index, result)
   }

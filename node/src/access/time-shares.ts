@@ -37,6 +37,11 @@ export class TimeShares {
   #isScheduled = false
   /** The number of calls of `beginUnhurried` whose steps have not ended. */
   #unhurried = 0
+  /**
+   * The unhurried jobs that wait for their next slice, oldest first.
+   * Invariant: `#giveSlice` has scheduled a turn exactly while the list is not empty.
+   */
+  readonly #nextSlices: ((forMs: number) => void)[] = []
 
   constructor(host: Pick<Host, 'monotonicMs' | 'nextTurn'>) {
     this.#host = host
@@ -103,9 +108,9 @@ export class TimeShares {
   }
 
   /**
-   * Works like `begin` for long work that is not urgent, such as a report. It takes only `sliceMs` of each turn, because
-   * a send needs several turns on each of its nodes. On a busy node it takes longer slices, so that it still gets about
-   * a third of the time. Work that the payer adds afterwards may overtake it.
+   * Works like `begin` for long work that is not urgent, such as a report. All such jobs together take only `sliceMs`
+   * of each turn, because a send needs several turns on each of its nodes. On a busy node the slices are longer, so that
+   * the jobs still get about a third of the time. Work that the payer adds afterwards may overtake them.
    */
   beginUnhurried<Result>(
     payer: Payer,
@@ -117,7 +122,6 @@ export class TimeShares {
       this.begin(payer, steps, failed, done)
       return
     }
-    const host = this.#host
     let hasEnded = false
     const end = (): void => {
       if (!hasEnded) this.#unhurried -= 1
@@ -134,9 +138,8 @@ export class TimeShares {
           done(step.value)
           return
         }
-        const sinceMs = host.monotonicMs()
-        const next = (): void => takeSlice(Math.max(sliceMs, (host.monotonicMs() - sinceMs) / 2))
-        host.nextTurn(() => this.run(payer, next))
+        const next = (nextMs: number): void => this.run(payer, () => takeSlice(nextMs))
+        if (this.#nextSlices.push(next) === 1) this.#giveSlice()
       })
     this.#unhurried += 1
     takeSlice(sliceMs)
@@ -152,6 +155,20 @@ export class TimeShares {
         (value) => resume({ value }),
       ),
     )
+  }
+
+  /** Gives the unhurried job that has waited longest a slice in the next turn. */
+  #giveSlice(): void {
+    const sinceMs = this.#host.monotonicMs()
+    this.#host.nextTurn(() => {
+      const first = this.#nextSlices.shift()
+      const hasMore = this.#nextSlices.length > 0
+      try {
+        first?.(Math.max(sliceMs, (this.#host.monotonicMs() - sinceMs) / 2))
+      } finally {
+        if (hasMore) this.#giveSlice()
+      }
+    })
   }
 
   /** Takes steps for `forMs`, and returns the last one. */

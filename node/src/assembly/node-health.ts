@@ -9,6 +9,7 @@ import { kafkaLevel, zonesLevel } from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
 import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 import type { DamageReport, Storage } from '../storage/storage.ts'
+import type { Steps } from '../text/steps.ts'
 import type { NodeParts } from './node-parts.ts'
 import { isKafkaAddressUnreported, isZoneUnreported, ownZone } from './node-record.ts'
 import { NodeStanding } from './node-standing.ts'
@@ -135,8 +136,13 @@ export class NodeHealth {
     return [{ name: 'data-directory-usable', ok: false, detail: `${fault.file}: ${fault.detail}` }]
   }
 
-  status(): OwnStatus {
+  /** Returns the status of this node. It may pause between its passes over all replicas. */
+  *status(): Steps<OwnStatus> {
     const { opened, options, directory, leadership, storage, open } = this.#sources
+    const timeAhead = this.#timeAhead()
+    yield
+    const damage = damageOf([...faultReports(storage), ...storage.damage()])
+    yield
     const { diskFreeBytes } = storage.metrics()
     const clockSkew = leadership.clocks.skew()
     const zone = ownZone(this.#sources)
@@ -154,12 +160,12 @@ export class NodeHealth {
       halted: [...this.#halted],
       amnesiac: directory.amnesiac(),
       retentionHeld: [...this.#retentionHeld].map(([shard, reason]) => ({ group: shard, reason })),
-      ...damageOf([...faultReports(storage), ...storage.damage()]),
+      ...damage,
       refusing: this.refusing(),
       // A simulated disk may have no limit.
       ...(diskFreeBytes !== undefined && Number.isFinite(diskFreeBytes) && { diskFreeBytes }),
       peersUp: [...leadership.peersUp].sort(),
-      ...this.#timeAhead(),
+      ...timeAhead,
       ...(clockSkew !== undefined && { clockSkew }),
       ...this.#tls(),
       ...(zone !== undefined && { zone }),

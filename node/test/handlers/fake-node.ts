@@ -43,7 +43,7 @@ import { LeaderTable } from '../../src/replication/leader-table.ts'
 import type { GivenUpNode } from '../../src/storage/folder/given-up-file.ts'
 import type { Members } from '../../src/storage/folder/plan.ts'
 import { type ShardId, shardKey } from '../../src/storage/log/log-entry.ts'
-import { mapInSteps } from '../../src/text/steps.ts'
+import { mapInSteps, type Steps } from '../../src/text/steps.ts'
 import { atLevel } from '../at-level.ts'
 import { MetadataBuilder } from '../metadata/metadata-builder.ts'
 import { noGroups } from '../partition/no-groups.ts'
@@ -254,7 +254,8 @@ export class FakeNode implements NodeContext {
   refusing(): null {
     return null
   }
-  status(): OwnStatus {
+  *status(): Steps<OwnStatus> {
+    yield
     return {
       node: 'n1',
       incarnation: '0'.repeat(16),

@@ -39,6 +39,19 @@ test('a report takes two milliseconds of each turn', () => {
   expect(state).toEqual({ nowMs: 100, ended: 1 })
 })
 
+test('several reports together take two milliseconds of each turn', () => {
+  const { state, start, turns } = rig()
+  for (let count = 0; count < 4; count += 1) start(100)
+  // The next turn is longer, because the four first slices have made the node look busy.
+  for (const turn of turns.splice(0)) turn()
+  while (state.ended < 4) {
+    const fromMs = state.nowMs
+    for (const turn of turns.splice(0)) turn()
+    expect(state.nowMs - fromMs).toBeLessThanOrEqual(2)
+  }
+  expect(state.nowMs).toBe(400)
+})
+
 test('a report gets a third of the time of a busy node', () => {
   const { state, start, turns } = rig()
   start(100)

@@ -199,10 +199,11 @@ function firstError(struct: object): number {
   if ('errorCode' in struct && struct.errorCode) return Number(struct.errorCode)
   // Skip lists of topic options. They contain no error codes, and can have hundreds of thousands of items.
   if ('configs' in struct) return 0
-  for (const field of Object.values(struct)) {
-    if (!Array.isArray(field)) continue
+  for (const name in struct) {
+    const field: unknown = Reflect.get(struct, name)
+    if (!Array.isArray(field) || typeof field[0] !== 'object') continue
     for (const item of field) {
-      const errorCode = typeof item === 'object' ? firstError(item) : 0
+      const errorCode = firstError(item)
       if (errorCode !== 0) return errorCode
     }
   }

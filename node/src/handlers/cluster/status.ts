@@ -47,7 +47,8 @@ const statusMethod: PeerMethod<object, OwnStatus, Context> = {
 function* ownStatus(context: Context): Steps<OwnStatus> {
   const filling = fillingLimits(context, yield* context.usage.filling())
   yield
-  return { ...context.health.status(), ...(filling.length > 0 && { fillingLimits: filling }) }
+  const status = yield* context.health.status()
+  return { ...status, ...(filling.length > 0 && { fillingLimits: filling }) }
 }
 
 function handleStatus(context: Context, request: ApiRequest<'status'>): ReplyTask<'status'> {

@@ -174,7 +174,7 @@ export type OwnStatus = Omit<NodeState, 'up'>
 
 interface LocalHealth {
   /** Returns the node's status, for which it visits all its replicas. */
-  status(): OwnStatus
+  status(): Steps<OwnStatus>
   refusing(): OwnStatus['refusing']
   /** Returns the recent duration of a WAL write on this node, or undefined if it is unknown. */
   diskMs(): number | undefined
