@@ -20,6 +20,9 @@ export interface ShardTerm {
  */
 const returnTermsMax = 6
 
+/** The most checkpoints that are written at once. Each needs a file descriptor and a buffer. */
+const checkpointsMax = 64
+
 export interface StoppedNode {
   readonly metadata: ActorRef<MetadataMessage>
   readonly mesh: Mesh
@@ -94,29 +97,36 @@ function finish(node: StoppedNode): void {
 
 /** Calls `done` once, when every replica has written a checkpoint or has been deleted, or when the time is up. */
 function checkpoint(node: StoppedNode, done: () => void): void {
-  const refs = [node.metadata, ...node.partitions()]
-  const awaited = new Set(refs.map(({ path }) => path))
+  const waiting = [node.metadata, ...node.partitions()].values()
+  /** The paths of the replicas that have been asked and have not answered. */
+  const awaited = new Set<string>()
   let ended = false
   const end = (): void => {
     if (ended) return
     ended = true
     done()
   }
+  const askMore = (): void => {
+    while (!ended && awaited.size < checkpointsMax) {
+      const { value: ref } = waiting.next()
+      if (ref === undefined) break
+      const respond = (): void => finished(ref.path)
+      if (ref.reply({ type: 'checkpoint', respond })) awaited.add(ref.path)
+    }
+    if (awaited.size === 0) node.after(0, end)
+  }
   const finished = (path: string): void => {
-    if (awaited.delete(path) && awaited.size === 0) node.after(0, end)
+    if (awaited.delete(path)) askMore()
   }
   const skipDeleted = (): void => {
     if (ended) return
     const running = new Set([node.metadata, ...node.partitions()].map(({ path }) => path))
-    for (const path of awaited) if (!running.has(path)) finished(path)
+    for (const path of [...awaited]) if (!running.has(path)) finished(path)
     node.after(limits.handOverRetryMs, skipDeleted)
   }
   node.after(limits.handOverMs, end)
   node.after(limits.handOverRetryMs, skipDeleted)
-  for (const ref of refs) {
-    const respond = (): void => finished(ref.path)
-    if (!ref.reply({ type: 'checkpoint', respond })) respond()
-  }
+  askMore()
 }
 
 /** Closes the mesh, the replicas and then storage. Storage comes last, because nothing may use it once it is closed. */

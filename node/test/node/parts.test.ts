@@ -144,6 +144,17 @@ describe('stop', () => {
     expect(steps.filter((step) => step === 'storage closing')).toHaveLength(1)
   })
 
+  test('writes the checkpoints of many replicas a few at a time', () => {
+    const [one] = node.partitions()
+    node.partitions = () => Array.from({ length: 200 }, (_, at) => ({ ...one!, path: `p${at}` }))
+    stopNode(node)
+    expect(checkpoints).toHaveLength(64)
+    for (const respond of checkpoints) respond()
+    expect(checkpoints).toHaveLength(201)
+    pass(1)
+    expect(steps).toContain('mesh closed')
+  })
+
   test('does not wait for the checkpoint of a replica that is deleted meanwhile', () => {
     stopNode(node)
     const remaining = node.partitions().slice(0, 1)
