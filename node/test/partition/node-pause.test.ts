@@ -51,6 +51,10 @@ test.each([25, 45, 70, 99, 150, 300])(
   },
 )
 
+test.each([600, 5000, 6700])('%i leaders are all confirmed over a very slow network', (count) => {
+  expect(cut(count, () => 600).unconfirmed).toBe(0)
+})
+
 test('leaders that get no answer do not keep the others from being confirmed', () => {
   expect(cut(500, (partition) => (partition < 100 ? 60_000 : 1)).unconfirmed).toBe(100)
 })

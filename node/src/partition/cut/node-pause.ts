@@ -29,9 +29,10 @@ const confirmShare = 0.75
 const confirmationsMax = 8
 /**
  * The interval at which a node checks its pace. If it would miss its deadline, because the network is slow or some leaders
- * have no quorum, `confirmationsMax` more leaders may ask at a time.
+ * have no quorum, twice as many leaders may ask at a time, but at most `growthMax` more.
  */
 const paceCheckMs = 100
+const growthMax = 32
 
 /**
  * Returns how long the coordinator waits for a node to confirm this many leaders. It allows 3 ms for each, in
@@ -124,7 +125,7 @@ export class NodePause {
       const answeredBefore = answered
       this.#host.setTimer(() => {
         const expected = (answered - answeredBefore) * checksLeft
-        if (expected < waiting.length - answered) allowed += confirmationsMax
+        if (expected < waiting.length - answered) allowed += Math.min(allowed, growthMax)
         proceed(checksLeft - 1)
       }, paceCheckMs)
     }
