@@ -16,7 +16,7 @@ export const nodeProbes = {
     'partition.sequence-refused': 'a batch is refused because one before it is missing',
     'partition.producer-unknown': 'an unknown producer does not start at sequence 0',
     'partition.producer-evicted': 'an idle producer is evicted from the producer table',
-    'partition.producer-restored': 'an evicted producer sends a batch again',
+    'partition.producer-restored': 'an evicted producer sends a new batch',
     'partition.transactional-id-evicted': 'an idle transactional id makes room for a new one',
     'partition.write-abandoned': 'a leader steps down with writes that may yet be committed',
     'partition.fetch-before-serving': 'a fetch waits for the first commit of its leader',

@@ -200,8 +200,8 @@ export class WriteService implements LeaderService {
   }
 
   /**
-   * Moves an evicted producer back into the producer table. Only a new batch may cause that. If resends and refused writes
-   * added entries too, clients that retry could add them faster than the log commits them, and never get an answer.
+   * Moves an evicted producer back into the producer table. Call it only for the producer's next batch. If resends added
+   * entries too, clients that retry could add them faster than the log commits them, and never get an answer.
    */
   #restore({ position }: EvictedProducer, draft: CompoundDraft): void {
     this.#evictions.makeRoomForProducer(position.producerId, draft, this.#leadership.probe)
@@ -264,7 +264,7 @@ export class WriteService implements LeaderService {
         this.#event('schedule.ticks-skipped', { timer, ticks: 1, fromMs: dueMs, untilMs: nowMs })
       write.respond(answer.error ? answer : { ...answer, bundle: result })
     }
-    if (index > host.applied) this.#queue.await(index, { ...write, respond })
+    if (index > host.applied) this.#queue.await(index, { ...write, respond }, -1)
     else this.#queue.succeed({ ...write, respond }, -1)
   }
 

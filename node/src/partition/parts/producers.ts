@@ -36,7 +36,7 @@ interface RememberedBatch {
   /** The position of the batch's first record among all records that the producer has sent in this epoch. */
   readonly first: number
   readonly count: number
-  /** It is `lostOffset` if the producer has been evicted since. `index` is then the entry that has restored it. */
+  /** It is `lostOffset` if the producer has been evicted since. `index` is then a later entry. */
   readonly baseOffset: number
   /** The index of the log entry that holds the batch. */
   readonly index: number
