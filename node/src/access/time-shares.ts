@@ -108,9 +108,9 @@ export class TimeShares {
   }
 
   /**
-   * Works like `begin` for long work that is not urgent, such as a report. All such jobs together take only `sliceMs`
-   * of each turn, because a send needs several turns on each of its nodes. On a busy node the slices are longer, so that
-   * the jobs still get about a third of the time. Work that the payer adds afterwards may overtake them.
+   * Works like `begin` for long work that is not urgent, such as a report. After their first slices, such jobs share one
+   * slice of `sliceMs` in each turn, because a send needs several turns on each of its nodes. On a busy node the slices are
+   * longer, so that the jobs still get about a third of the time. Work that the payer adds afterwards may overtake them.
    */
   beginUnhurried<Result>(
     payer: Payer,

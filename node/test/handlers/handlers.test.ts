@@ -17,6 +17,7 @@ import type {
   PartitionMessage,
   WriteCommand,
 } from '../../src/partition/partition-message.ts'
+import { finished } from '../../src/text/steps.ts'
 import { batchOf } from '../partition/log-builder.ts'
 import { FakeNode, jsonBytes, TestRequest } from './fake-node.ts'
 
@@ -309,8 +310,8 @@ describe('describe and status', () => {
   test('status shows each node as it sees itself, and who is down', () => {
     const request = ask('status', undefined)
     const [two, three, ...shards] = context.questions
-    two!.answer({ answer: { ...context.status(), node: 'n2', replicas: 7 } })
-    three!.answer({ answer: { ...context.status(), node: 'n1' } })
+    two!.answer({ answer: { ...finished(context.status()), node: 'n2', replicas: 7 } })
+    three!.answer({ answer: { ...finished(context.status()), node: 'n1' } })
     expect(shards.map(({ node, question }) => `${node} ${question}`)).toEqual([
       'n2 groups',
       'n3 groups',

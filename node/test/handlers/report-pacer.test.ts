@@ -13,10 +13,10 @@ function rig() {
   const host = { monotonicMs: () => state.nowMs, nextTurn: (run: () => void) => turns.push(run) }
   const pacer = new ReportPacer(host)
   /** Starts a report whose steps take a millisecond each. */
-  const start = (steps: number, timeoutMs = Number.POSITIVE_INFINITY): void => {
+  const start = (steps: number, withinMs = Number.POSITIVE_INFINITY): void => {
     const work = mapInSteps(Array(steps).fill(0), () => state.nowMs++)
     const scope = { host: { ...host, after: () => {} }, failed: expect.unreachable as () => void }
-    runTask(scope, pacer.paced(work, timeoutMs), () => state.ended++)
+    runTask(scope, pacer.paced(work, withinMs), () => state.ended++)
   }
   /** Runs turns until no work is left, and returns the duration of the longest. */
   const drain = (): number => {
@@ -62,9 +62,9 @@ test('a report gets a third of the time of a busy node', () => {
   expect(state.nowMs).toBeLessThan(320)
 })
 
-test('a report ends within its timeout even if each turn takes 100 ms', () => {
+test('a report ends soon after its time even if each turn takes 100 ms', () => {
   const { state, start, turns } = rig()
-  start(100, 500)
+  start(100, 125)
   while (state.ended === 0) {
     state.nowMs += 100
     for (const turn of turns.splice(0)) turn()

@@ -16,6 +16,7 @@ import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Steps } from '../../text/steps.ts'
 import type { LedShard, Needs } from '../common/context.ts'
 import { callUnlessSilent, servedBy } from '../common/peer-calls.ts'
+import { secondPartMs } from '../common/report-pacer.ts'
 
 type Context = Needs<'host' | 'cluster' | 'peers' | 'replicas' | 'reports'>
 
@@ -78,7 +79,10 @@ export const shardsMethod: PeerMethod<ValueOf<typeof requestSchema>, ShardsAnswe
   reply: answerSchema,
   serve: servedBy(function* (context, { without, others = [] }) {
     const led = yield* context.replicas.led()
-    return yield* context.reports.paced(shardsHere(context, led, [without, ...others]))
+    return yield* context.reports.paced(
+      shardsHere(context, led, [without, ...others]),
+      secondPartMs,
+    )
   }),
 }
 

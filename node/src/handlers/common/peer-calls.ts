@@ -93,13 +93,14 @@ export function servedBy<Body, Reply, Context extends Needs<'host'>>(
 
 /**
  * Works like `servedBy` for a computation that visits many replicas, and must not block the event loop. Pass the
- * method's `timeoutMs` if it has one.
+ * method's `timeoutMs` if it has a shorter one than usual.
  */
 export function servedInSteps<Body, Reply, Context extends Needs<'host' | 'reports'>>(
   steps: (context: Context, body: Body) => Steps<Reply>,
   timeoutMs?: number,
 ): PeerMethod<Body, Reply, Context>['serve'] {
-  return servedBy((context, body) => context.reports.paced(steps(context, body), timeoutMs))
+  const withinMs = timeoutMs === undefined ? undefined : timeoutMs / 4
+  return servedBy((context, body) => context.reports.paced(steps(context, body), withinMs))
 }
 
 function* caught<Reply>(scope: TaskScope, task: Task<Reply>): Task<CallResult<Reply>> {

@@ -13,6 +13,11 @@ const allReports: Payer = { login: undefined, door: 'mesh', peer: 'all reports' 
 /** The most reports that are paced at once. Further reports are computed without a pause, which bounds the queue. */
 export const pacedReportsMax = 32
 
+/** The usual time for a report. It must outlast a full garbage collection, during which all steps are much slower. */
+const reportMs = limits.peerQuestionTimeoutMs / 2
+/** The time for the second part of a report that has already had the usual time for its first part. */
+export const secondPartMs: number = limits.peerQuestionTimeoutMs / 8
+
 type ReportHost = Pick<Host, 'monotonicMs' | 'nextTurn'>
 
 export class ReportPacer {
@@ -26,17 +31,14 @@ export class ReportPacer {
   }
 
   /**
-   * Takes the steps as time allows, and returns their result. Even the first step waits if the turn is spent. After a
-   * quarter of the `timeoutMs` of the node that has asked, the remaining steps are taken at once.
+   * Takes the steps as time allows, and returns their result. Even the first step waits if the turn is spent. After
+   * `withinMs`, the remaining steps are taken at once, so that the node that has asked does not time out.
    */
-  *paced<Result>(
-    steps: Steps<Result>,
-    timeoutMs: number = limits.peerQuestionTimeoutMs,
-  ): Task<Result> {
+  *paced<Result>(steps: Steps<Result>, withinMs: number = reportMs): Task<Result> {
     if (this.#unfinished >= pacedReportsMax) return finished(steps)
     this.#unfinished += 1
     try {
-      const dueMs = this.#host.monotonicMs() + timeoutMs / 4
+      const dueMs = this.#host.monotonicMs() + withinMs
       return yield* this.#shares.unhurried(allReports, this.#pausingUntil(dueMs, steps))
     } finally {
       this.#unfinished -= 1

@@ -33,6 +33,7 @@ import { fillingLimits, largestTopics } from '../common/filling-limits.ts'
 import { lanesOf, readRecord } from '../common/group-lookup.ts'
 import { firstWithin, firstWithinInSteps } from '../common/page.ts'
 import { servedBy } from '../common/peer-calls.ts'
+import { secondPartMs } from '../common/report-pacer.ts'
 import { indexHere, listBytesMax, readStates } from '../groups/states.ts'
 import { kafkaMembersHere } from '../kafka/members.ts'
 import { type Summary, sum, summaryOf, summarySchema, sumOf } from './summary.ts'
@@ -151,7 +152,7 @@ export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, C
       refusing,
       largest: isAnyFull ? largestTopics(context) : undefined,
       fullLimits: fillingLimits(context, (usages.get(0) ?? []).filter(isRefusing)),
-      facts: yield* context.reports.paced(firstWithinInSteps(facts)),
+      facts: yield* context.reports.paced(firstWithinInSteps(facts), secondPartMs),
     }
   }),
 }
