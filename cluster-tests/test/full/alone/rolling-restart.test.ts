@@ -53,8 +53,9 @@ test('a rolling restart of the nodes repeats no handler', async () => {
   }
   await untilMoreEnded(24)
   const started = workers.notes('start').map(({ key, number }) => `${key}/${number}`)
-  const failovers = cluster.nodes
+  // A failure must show whether the leader changed in a planned way, or because a node or its disk stood still.
+  const events = cluster.nodes
     .flatMap((node) => node.events())
-    .filter(({ event }) => event === 'mesh.peer-silent' || event === 'raft.leader-elected')
-  expect(started, JSON.stringify(failovers)).toEqual([...new Set(started)])
+    .filter(({ event, level }) => level !== 'info' || /^(node|raft)\.|silent/.test(`${event}`))
+  expect(started, JSON.stringify(events)).toEqual([...new Set(started)])
 })
