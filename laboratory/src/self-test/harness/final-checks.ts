@@ -158,24 +158,36 @@ export class FinalChecks {
     return true
   }
 
-  /** Waits until all replicas of each partition hold the same log. */
+  /**
+   * Waits until all replicas of each partition hold the same log. A follower that gets one entry per round trip from a
+   * slow disk can need minutes, so the wait goes on for as long as each `equalMs` at least halves the lag.
+   */
   becomeEqual(): boolean {
     const { starts, reader } = this.#workload
     let equal = false
     let differences: readonly string[] = []
+    let lag: number | undefined
+    let lagBefore: number | undefined
     const compare = (): void => {
       this.#topic.ask((description) => {
         const { away } = this.#cluster
         differences = description === undefined ? [''] : checkEqualReplicas(description, away)
         equal = differences.length === 0
+        if (description !== undefined) lag = lagOf(description)
+        lagBefore ??= lag
         if (description === undefined || !equal) reader.host.setTimer(compare, askAgainMs)
         else noteStarts(description, starts)
       })
     }
     compare()
-    if (this.#cluster.waitUntil(() => equal, equalMs)) return true
-    this.#reportOverdue(differences)
-    return false
+    while (!this.#cluster.waitUntil(() => equal, equalMs)) {
+      if (!lagBefore || lag === undefined || lag > lagBefore / 2) {
+        this.#reportOverdue(differences)
+        return false
+      }
+      lagBefore = lag
+    }
+    return true
   }
 
   letRetentionEnd(): boolean {
@@ -306,4 +318,14 @@ function checkEqualReplicas(
     if (new Set(states).size === 1 && !states[0]!.startsWith('un')) return []
     return [`replicas of partition ${partition} differ: ${states.join(', ')}`]
   })
+}
+
+/** Returns the number of entries that the replicas lack, compared with the longest log of their partition. */
+function lagOf({ partitionStates }: TopicDescription): number {
+  let lag = 0
+  for (const { replicas } of partitionStates) {
+    const ends = replicas.flatMap((replica) => ('lastIndex' in replica ? replica.lastIndex : []))
+    for (const end of ends) lag += Math.max(...ends) - end
+  }
+  return lag
 }

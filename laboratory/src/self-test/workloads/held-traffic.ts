@@ -37,6 +37,8 @@ export class HeldTraffic {
    * counted. The map is undefined until the limits apply.
    */
   #debts: ReadonlyMap<string, number> | undefined
+  /** When a node's storage was last seen to be overloaded. */
+  #overloadedMs = Number.NEGATIVE_INFINITY
   #isCalm = false
 
   constructor(cluster: SimulatedCluster, workload: Workload) {
@@ -100,6 +102,8 @@ export class HeldTraffic {
     const { simulation, held, nodes } = this.#cluster
     // A graceful shutdown may outlast the faults, so restart the time limits for as long as any node is stopping.
     if (nodes.some(({ stopping }) => stopping)) this.#debts = undefined
+    if (nodes.some(({ broker }) => broker?.isStorageOverloaded))
+      this.#overloadedMs = simulation.nowMs
     const debts = new Map<string, number>()
     for (const [text, withinMs] of this.#owed()) {
       const sinceMs = (Number.isFinite(withinMs) && this.#debts?.get(text)) || simulation.nowMs
@@ -111,7 +115,7 @@ export class HeldTraffic {
   }
 
   *#owed(): Generator<Debt> {
-    const { held, plan, topic } = this.#cluster
+    const { held, plan, topic, simulation } = this.#cluster
     const { workMs, timeoutMs, outputEvery } = plan.held!
     const living = this.#senders.filter(({ host }) => !host.crashed)
     const givenMs = Math.max(workMs + 2 * timeoutMs, plan.settings.deliveryTimeoutMs)
@@ -122,8 +126,9 @@ export class HeldTraffic {
       const { key, consumedFrom } = held.ledger.logOf({ topicId: topic!.id, partition })
       if (consumedFrom === undefined) yield [`${key} is not consumed`, callMs]
     }
+    const releaseMs = releaseMsOf(plan.settings, simulation.nowMs - this.#overloadedMs)
     yield* debtsOf(held.ledger.account, {
-      ...{ wallMs: held.wallMs, releaseMs: releaseMsOf(plan.settings), workMs },
+      ...{ wallMs: held.wallMs, releaseMs, workMs },
       hasMember: (name) => living.some(({ producerGroup }) => producerGroup === name),
     })
   }
@@ -131,8 +136,11 @@ export class HeldTraffic {
 
 /**
  * Returns the time limit for making a held record readable once it is committed or due. A log that replicates
- * only one entry per round trip needs longer, because ordinary records have queued up.
+ * only one entry per round trip needs longer, because ordinary records have queued up. So does a cluster whose simulated
+ * disks have just been too slow for its load, because leaders release nothing while their storage is overloaded.
  */
-function releaseMsOf({ inflightMessagesMax, inflightBytesMax }: PlanSettings): number {
-  return inflightMessagesMax === 1 || inflightBytesMax === 1 ? 60_000 : 5_000
+function releaseMsOf(settings: PlanSettings, sinceOverloadMs: number): number {
+  const usualMs = 5_000
+  const isSlowLog = settings.inflightMessagesMax === 1 || settings.inflightBytesMax === 1
+  return isSlowLog || sinceOverloadMs < usualMs ? 60_000 : usualMs
 }
