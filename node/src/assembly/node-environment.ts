@@ -40,7 +40,7 @@ export interface NodeEnvironment {
   hashPassword?(password: string, salt: string, done: (salted: Uint8Array) => void): void
   /** Decompresses large batches without blocking. Without it, the node decodes every batch at once. */
   readonly inflater?: Inflater
-  /** Adapts the JavaScript engine to the number of replicas. It is called before the node starts further ones. */
+  /** Sets the V8 flags that suit a node with `count` replicas. The node calls it before it starts new replicas. */
   readonly tuneForReplicas?: (count: number) => void
   readonly log: EventLog
   /** The log for audit events, which are written at every log level but `silent`. The default is `log`. */

@@ -196,7 +196,7 @@ export function spawnSupervisor(
             (lost) => lost.replicaId === replicaId && shardKey(lost.shard) === shardKey(shard),
           ),
         executedIndex: opened.executedIndex,
-        hosting: parts.environment.tuneForReplicas,
+        tuneForReplicas: parts.environment.tuneForReplicas,
         metadata: () => parts.machine,
         level: parts.level,
         shared: parts.shared,

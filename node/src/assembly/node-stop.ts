@@ -98,7 +98,7 @@ function finish(node: StoppedNode): void {
 /** Calls `done` once, when every replica has written a checkpoint or has been deleted, or when the time is up. */
 function checkpoint(node: StoppedNode, done: () => void): void {
   const waiting = [node.metadata, ...node.partitions()].values()
-  /** The paths of the replicas that have been asked and have not answered. */
+  /** The actor paths of the replicas that are currently writing their checkpoints. */
   const awaited = new Set<string>()
   let ended = false
   const end = (): void => {

@@ -74,8 +74,8 @@ export interface SupervisorOptions extends PartitionDependencies {
   removed(topicId: number, replicaId?: number): void
   /** Asks the metadata log to replace a replica that should exist but does not. Called once per lost replica. */
   lost(shard: ShardId, replicaId: number): void
-  /** Called before replicas are started, with the number that the node will then have. */
-  readonly hosting?: ((replicas: number) => void) | undefined
+  /** Called before new replicas start. `count` is the total number of replicas on this node, including the new ones. */
+  readonly tuneForReplicas?: ((count: number) => void) | undefined
 }
 
 /** A replica that is in the `PartitionDirectory`, but has not been started yet. */
@@ -254,7 +254,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
     const mayCreate = isCaughtUp() || this.#directory.reconciledIndex >= this.#caughtUpIndex
     const mustWait = ([{ state }]: NewReplica): boolean => state === 'creating' && !mayCreate
     this.#deferred = all.filter(mustWait)
-    if (added.length > 0) this.#options.hosting?.(this.#directory.size)
+    if (added.length > 0) this.#options.tuneForReplicas?.(this.#directory.size)
     this.#start.add(all.filter((each) => !mustWait(each)))
     if (wasWaiting || this.#deferred.length === 0) return
     const { self } = this.#context

@@ -28,7 +28,7 @@ const flags = [
  * gets only a fifth of the process's CPU time until a full collection ends.
  */
 const oneHelperFlag = '--optimize-gc-for-battery'
-/** The number of cores that the event loop and all of V8's helper threads can use at once. */
+/** A machine with fewer cores gets `oneHelperFlag`. Five is one core for the event loop and four for V8's threads. */
 const ampleCores = 5
 
 /** The number of replicas from which `manyReplicasFlags` apply. */

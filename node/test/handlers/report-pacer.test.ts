@@ -42,7 +42,7 @@ test('a report takes two milliseconds of each turn', () => {
 test('several reports together take two milliseconds of each turn', () => {
   const { state, start, turns } = rig()
   for (let count = 0; count < 4; count += 1) start(100)
-  // The next turn is longer, because the four first slices have made the node look busy.
+  // Skip one turn. Starting four reports took 8 ms, so the pacer takes the node for busy and allows one longer slice.
   for (const turn of turns.splice(0)) turn()
   while (state.ended < 4) {
     const fromMs = state.nowMs

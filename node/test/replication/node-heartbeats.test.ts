@@ -47,7 +47,10 @@ function nodeProcess(side: WatchSide, bootId = 1) {
   }
 }
 
-/** Returns a leader's node and its follower's node after they have exchanged their claims, and the heartbeat with those claims. */
+/**
+ * Sets up a leader's node and a follower's node, and lets them exchange node heartbeats until each knows the other's
+ * replicas. Returns both nodes, and the heartbeat that listed the leader's replicas.
+ */
 function vouching() {
   const [leading, following] = [nodeProcess('leading'), nodeProcess('following')]
   const [leader, follower] = [leading.claim(0), following.claim(0)]

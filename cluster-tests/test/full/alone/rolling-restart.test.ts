@@ -53,7 +53,7 @@ test('a rolling restart of the nodes repeats no handler', async () => {
   }
   await untilMoreEnded(24)
   const started = workers.notes('start').map(({ key, number }) => `${key}/${number}`)
-  // A failure must show whether the leader changed in a planned way, or because a node or its disk stood still.
+  // If the test fails, these events show whether a leader change was planned, or caused by a stalled node or disk.
   const events = cluster.nodes
     .flatMap((node) => node.events())
     .filter(({ event, level }) => level !== 'info' || /^(node|raft)\.|silent/.test(`${event}`))

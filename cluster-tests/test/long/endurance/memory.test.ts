@@ -115,7 +115,7 @@ test(
     for (const node of cluster.nodes) await node.kill()
     await Promise.all(cluster.nodes.map(({ id }) => cluster.restart(id)))
     await producer.send(live, value)
-    // A node is ready before it has replayed its timers, but a partition accepts a record only afterwards.
+    // A restarted node reports ready while it still replays its log, and sends wait until that replay has finished.
     const patient = client.producer({ deliveryTimeout: '5m' })
     await Promise.all(
       Array.from({ length: 12 }, (_, partition) => patient.send(bulk, value, { partition })),

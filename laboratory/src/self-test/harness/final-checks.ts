@@ -320,7 +320,7 @@ function checkEqualReplicas(
   })
 }
 
-/** Returns the number of entries that the replicas lack, compared with the longest log of their partition. */
+/** Returns the total replication lag in log entries. Each replica is compared with the longest log of its partition. */
 function lagOf({ partitionStates }: TopicDescription): number {
   let lag = 0
   for (const { replicas } of partitionStates) {

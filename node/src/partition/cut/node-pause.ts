@@ -32,6 +32,7 @@ const confirmationsMax = 8
  * have no quorum, twice as many leaders may ask at a time, but at most `growthMax` more.
  */
 const paceCheckMs = 100
+/** The most by which one check raises the number of leaders that may ask their quorums at a time. */
 const growthMax = 32
 
 /**

@@ -320,7 +320,10 @@ export class ProducerTable implements Part<number> {
   }
 }
 
-/** Returns the state of an evicted producer, all of whose batches are at or before `index`. */
+/**
+ * Rebuilds a producer's state from the sequence numbers that were kept when it was evicted. The log indexes of its batches
+ * are lost, so each batch gets `index`, which must not be lower than the index of the producer's last batch.
+ */
 function restoredState(
   { producerEpoch: epoch, accepted, counts }: ProducerPosition,
   index: number,
