@@ -129,11 +129,6 @@ export class BrokerNode {
     return this.#parts.health.ready()
   }
 
-  /** True while the disk is so far behind that storage takes no new records. */
-  get isStorageOverloaded(): boolean {
-    return this.#parts.storage.writable() === 'QUORATE_OVERLOADED'
-  }
-
   get access(): HttpAccess {
     return this.#parts
   }

@@ -102,8 +102,7 @@ export class HeldTraffic {
     const { simulation, held, nodes } = this.#cluster
     // A graceful shutdown may outlast the faults, so restart the time limits for as long as any node is stopping.
     if (nodes.some(({ stopping }) => stopping)) this.#debts = undefined
-    if (nodes.some(({ broker }) => broker?.isStorageOverloaded))
-      this.#overloadedMs = simulation.nowMs
+    if (held.isStorageOverloaded) this.#overloadedMs = simulation.nowMs
     const debts = new Map<string, number>()
     for (const [text, withinMs] of this.#owed()) {
       const sinceMs = (Number.isFinite(withinMs) && this.#debts?.get(text)) || simulation.nowMs

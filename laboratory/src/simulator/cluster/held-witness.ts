@@ -59,10 +59,18 @@ export class HeldWitness {
 
   /** The earliest wall-clock time among the running nodes. */
   get wallMs(): number {
-    const running = [...this.#nodes.values()].filter(
+    return Math.min(...this.#running().map((context) => context.host.wallMs()))
+  }
+
+  /** True if the disk of a running node is so far behind that its storage takes no new records. */
+  get isStorageOverloaded(): boolean {
+    return this.#running().some(({ health }) => health.refusing() === 'QUORATE_OVERLOADED')
+  }
+
+  #running(): NodeContext[] {
+    return [...this.#nodes.values()].filter(
       ({ cluster: { self } }) => this.#cluster.node(self).running,
     )
-    return Math.min(...running.map((context) => context.host.wallMs()))
   }
 
   toClient(topicId: number): number {
