@@ -66,7 +66,9 @@ function ofPartitions(
 function ofCursors(limit: LimitName, used: (cursor: Cursor) => number): PartitionGauge {
   return {
     atLeader: ({ machine, host }, report) => {
-      for (const cursor of machine.part(cursors).unsorted()) {
+      const table = machine.part(cursors)
+      if (table.size === 0) return
+      for (const cursor of table.unsorted()) {
         const count = used(cursor)
         if (count > 0) report(count, limits[limit], { ...host.shard, groupId: cursor.groupId })
       }
@@ -136,8 +138,7 @@ function measureDisk({ storage, options, directory }: GaugeSources, report: Repo
   const { diskFreeBytes, diskFull } = storage.metrics()
   if (diskFreeBytes === undefined && !diskFull) return
   const { diskReserveBytes = defaultDiskReserveBytes } = options.storage ?? {}
-  let usedBytes = 0
-  for (const { host } of directory.all()) usedBytes += host?.log.sizeBytes ?? 0
+  const usedBytes = directory.all().reduce((sum, { host }) => sum + (host?.log.sizeBytes ?? 0), 0)
   const roomBytes = diskFull ? 0 : Math.max(0, (diskFreeBytes ?? 0) - diskReserveBytes)
   report(usedBytes, usedBytes + roomBytes)
 }

@@ -134,7 +134,7 @@ function replaceLeadersOn(parts: MeshParts & Receivers, node: string, isSilent: 
   parts.open.metadataActor().reply(message)
   // A silent node may only be busy, so few of its idle partitions hold early elections. The others wait for a timeout.
   let idleLeft = isSilent ? idleShardsPerWave / 2 : Number.POSITIVE_INFINITY
-  const affected = [...parts.directory.all()].filter(({ host }) => {
+  const affected = parts.directory.all().filter(({ host }) => {
     // A replica that knows no leader may have the first message of this one in its mailbox.
     if (host?.leaderNode === undefined) return true
     return host.leaderNode === node && (host.isActive || idleLeft-- > 0)

@@ -130,7 +130,7 @@ export class PartitionSupervisor implements Actor<SupervisorMessage> {
   started(context: ActorContext<SupervisorMessage>): void {
     this.#context = context
     // A restart of this actor has stopped all its partition actors, so they must be started again.
-    for (const replica of [...this.#directory.all()]) {
+    for (const replica of this.#directory.all()) {
       if (replica.state !== 'amnesiac') this.#directory.remove(replica.shard)
     }
     this.#reconcile()

@@ -65,9 +65,11 @@ export class PartitionDirectory {
    * supervisor never acts on an older state, even after it has restarted.
    */
   reconciledIndex = 0
-  /** The replicas by topic id, then by partition. */
-  readonly #topics = new Map<number, (HostedReplica | undefined)[]>()
+  /** The replicas by topic id, then by partition. The arrays have holes for partitions that are not on this node. */
+  readonly #topics = new Map<number, HostedReplica[]>()
   #size = 0
+  /** The result of `all`. It is undefined after a replica was added or removed. */
+  #all: readonly HostedReplica[] | undefined
 
   /** The number of replicas, in any state. */
   get size(): number {
@@ -85,11 +87,12 @@ export class PartitionDirectory {
 
   put(replica: HostedReplica): void {
     const { topicId, partition } = replica.shard
+    this.#all = undefined
     const partitions = this.#topics.get(topicId)
     if (partitions?.[partition] === undefined) this.#size += 1
     if (partitions !== undefined) partitions[partition] = replica
     else {
-      const added: (HostedReplica | undefined)[] = []
+      const added: HostedReplica[] = []
       added[partition] = replica
       this.#topics.set(topicId, added)
     }
@@ -99,14 +102,15 @@ export class PartitionDirectory {
     const partitions = this.#topics.get(topicId)
     if (partitions?.[partition] === undefined) return
     this.#size -= 1
+    this.#all = undefined
     delete partitions[partition]
     if (!partitions.some((replica) => replica !== undefined)) this.#topics.delete(topicId)
   }
 
-  *all(): IterableIterator<HostedReplica> {
-    for (const partitions of this.#topics.values()) {
-      for (const replica of partitions) if (replica !== undefined) yield replica
-    }
+  /** Returns all replicas. Later changes to the directory do not affect the returned list. */
+  all(): readonly HostedReplica[] {
+    this.#all ??= [...this.#topics.values()].flat()
+    return this.#all
   }
 
   ofTopic(topicId: number): HostedReplica[] {
@@ -124,22 +128,19 @@ export class PartitionDirectory {
   }
 
   count(state: ReplicaPhase): number {
-    let count = 0
-    for (const replica of this.all()) if (replica.state === state) count += 1
-    return count
+    return this.all().reduce((count, replica) => count + (replica.state === state ? 1 : 0), 0)
   }
 
   amnesiac(): ShardKey[] {
-    const keys: ShardKey[] = []
-    for (const { state, shard } of this.all()) if (state === 'amnesiac') keys.push(shardKey(shard))
-    return keys
+    return this.all()
+      .filter(({ state }) => state === 'amnesiac')
+      .map(({ shard }) => shardKey(shard))
   }
 
   /** Whether no replica on this node is still being created or recovered. */
   get settled(): boolean {
-    for (const { state, settled } of this.all()) {
-      if (state === 'creating' || (state === 'running' && !settled)) return false
-    }
-    return true
+    return !this.all().some(
+      ({ state, settled }) => state === 'creating' || (state === 'running' && !settled),
+    )
   }
 }

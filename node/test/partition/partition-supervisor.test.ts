@@ -242,7 +242,7 @@ describe('creation', () => {
     rig.metadata.replaceNode('n1', 'f'.repeat(16))
     rig.reconcile()
     expect(rig.creations).toEqual([])
-    expect([...rig.directory.all()]).toEqual([])
+    expect(rig.directory.all()).toEqual([])
   })
 
   test('no index counts as executed while an order at or below it is open', () => {

@@ -86,6 +86,10 @@ function valueAt(values: SeriesValues, name: SeriesName, at: number): number {
   return values[name]?.[at] ?? 0
 }
 
+const bucketNames = [...latencyBoundsSeconds, Number.POSITIVE_INFINITY].map(
+  (_, bucket): SeriesName => `commit${bucket}`,
+)
+
 /**
  * Returns a quantile of the commit latency of all nodes in one interval, or null if nothing was committed. Like
  * Prometheus, it assumes that the values in a bucket are spread evenly.
@@ -96,10 +100,11 @@ export function commitQuantileMs(
   at: number,
 ): number | null {
   const bounds = latencyBoundsSeconds
-  const counts = [...bounds, Number.POSITIVE_INFINITY].map((_, bucket) =>
-    nodes.reduce((sum, values) => sum + valueAt(values, `commit${bucket}`, at), 0),
+  const counts = bucketNames.map((name) =>
+    nodes.reduce((sum, values) => sum + valueAt(values, name, at), 0),
   )
   let rank = quantile * counts.reduce((sum, count) => sum + count, 0)
+  if (counts.every((count) => count === 0)) return null
   for (const [bucket, count] of counts.entries()) {
     if (count > 0 && rank <= count) {
       const low = bounds[bucket - 1] ?? 0

@@ -12,7 +12,7 @@ import { delays } from '../../partition/parts/delays.ts'
 import { startOffsetOf } from '../../partition/replica-description.ts'
 import { mapInSteps } from '../../text/steps.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
-import { firstToAsk, firstWithin } from '../common/page.ts'
+import { firstToAsk, firstWithinInSteps } from '../common/page.ts'
 import { servedInSteps } from '../common/peer-calls.ts'
 import { seesTopic } from '../common/visibility.ts'
 import { askNodes, lastSampledStep, liveTimeoutMs } from './ask-nodes.ts'
@@ -88,7 +88,8 @@ function* handleUsage(context: Context, request: ApiRequest<'usage'>): ReplyTask
     ...sizeOf(topic, answers, at),
     ...ratesOf(topic, answers, at),
   }))
-  const topics = firstWithin(yield* context.shares.unhurried(request.caller, usages))
+  const all = yield* context.shares.unhurried(request.caller, usages)
+  const topics = yield* context.shares.unhurried(request.caller, firstWithinInSteps(all))
   return { topics, ...(topics.length < left.length && { next: topics.at(-1)!.topic }) }
 }
 

@@ -111,14 +111,17 @@ function subjectsOf(
   const metadata = context.metadata()
   const { name } = request.body
   const topics = metadata.topics().filter((topic) => seesTopic(context, request, topic.name))
-  const all = topics.flatMap((topic): Subject[] => {
-    const registered = [...metadata.groupsOfTopic(topic.id)]
-    const groups = registered.filter((group) => seesGroup(context, request, group.name))
-    if (name !== undefined && name !== topic.name)
-      return groups.filter((group) => group.name === name).map((group) => ({ topic, group }))
-    if (registered.length > 0) return groups.map((group) => ({ topic, group }))
-    return name === undefined && isLetterTopic(topic.name) ? [] : [{ topic, group: undefined }]
-  })
+  const all: Subject[] = []
+  for (const topic of topics) {
+    let hasGroups = false
+    for (const group of metadata.groupsOfTopic(topic.id)) {
+      hasGroups = true
+      const isSelected = name === undefined || name === topic.name || name === group.name
+      if (isSelected && seesGroup(context, request, group.name)) all.push({ topic, group })
+    }
+    const isSelected = name === undefined ? !isLetterTopic(topic.name) : name === topic.name
+    if (isSelected && !hasGroups) all.push({ topic, group: undefined })
+  }
   // If the linearizable read failed, the local metadata may be stale and cannot prove that there is nothing to
   // diagnose.
   if (all.length === 0 && 'error' in read) throw read.error

@@ -26,7 +26,8 @@ import type { LeaderContext } from '../../partition/leader/leader-service.ts'
 import { delays } from '../../partition/parts/delays.ts'
 import { holds } from '../../partition/parts/holds.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
-import type { Steps } from '../../text/steps.ts'
+import { shardKey } from '../../storage/log/log-entry.ts'
+import { mapInSteps, type Steps } from '../../text/steps.ts'
 import { fewAtOnce } from '../common/concurrency.ts'
 import type { Needs } from '../common/context.ts'
 import { fillingLimits, largestTopics } from '../common/filling-limits.ts'
@@ -130,7 +131,8 @@ export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, C
     const lanes = subjects.map(({ groupId = 0 }) => lanesOf(context, groupId))
     const states = yield* readStates(lanes.flat(), true)
     const pooledRates = new Map<string, number>()
-    const facts = subjects.map(
+    const collecting = mapInSteps(
+      subjects,
       ({ topicId, groupId = 0 }, at): FactsHere => ({
         ...topics.get(topicId)!,
         ...ofGroup(context, { topicId, groupId }, lanes[at]!, states),
@@ -140,6 +142,7 @@ export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, C
         filling: fillingOf(context, { topicId, groupId }, usages),
       }),
     )
+    const facts = yield* context.reports.paced(collecting, secondPartMs / 2)
     const reads = facts.flatMap(
       ({ summary }, at) => summary?.hot.map((key) => nameKey(key, lanes[at]!)) ?? [],
     )
@@ -152,7 +155,7 @@ export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, C
       refusing,
       largest: isAnyFull ? largestTopics(context) : undefined,
       fullLimits: fillingLimits(context, (usages.get(0) ?? []).filter(isRefusing)),
-      facts: yield* context.reports.paced(firstWithinInSteps(facts), secondPartMs),
+      facts: yield* context.reports.paced(firstWithinInSteps(facts), secondPartMs / 2),
     }
   }),
 }
@@ -165,15 +168,22 @@ function* ofTopics(
   const topicIds = new Set(subjects.map(({ topicId }) => topicId))
   const queueIds = subjects.flatMap(({ groupId = 0 }) => queueIdOf(context, groupId) ?? [])
   const filling = yield* context.usage.filling(new Set([...topicIds, ...queueIds]))
-  const leaders = [...context.held.led.values()].map(({ leadership }) => leadership)
-  const byTopic = groupBy(leaders, ({ host }) => host.shard.topicId)
-  const nowMs = context.host.monotonicMs()
   const topics = new Map<number, TopicFacts>()
   for (const id of topicIds) {
-    const own = byTopic.get(id) ?? []
-    topics.set(id, { ...ofTopic(own, nowMs), ahead: aheadOf(context, id, own) })
+    yield
+    const own = leadersOf(context, id)
+    topics.set(id, {
+      ...ofTopic(own, context.host.monotonicMs()),
+      ahead: aheadOf(context, id, own),
+    })
   }
   return { topics, usages: groupBy(filling, ({ topicId = 0 }) => topicId) }
+}
+
+function leadersOf(context: Context, topicId: number): LeaderContext[] {
+  return (context.metadata().topicById(topicId)?.partitions ?? [])
+    .map((_, partition) => context.held.led.get(shardKey({ topicId, partition }))?.leadership)
+    .filter((leader) => leader !== undefined)
 }
 
 /** Returns the topic id of a group's dead-letter queue, if it has one. */

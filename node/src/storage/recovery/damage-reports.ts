@@ -88,7 +88,8 @@ export class DamageBook {
       const advice = 'the node fetches the lost entries from the other nodes, so keep them running'
       return { ...report, detail: `${report.detail}; ${advice}` }
     })
-    return [...fixed, ...this.#repaired, ...[...this.#logs()].flatMap(holesOf)]
+    const damaged = [...this.#logs()].filter((log) => log.holes().length > 0)
+    return [...fixed, ...this.#repaired, ...damaged.flatMap(holesOf)]
   }
 
   /** Marks the losses in the WAL as repaired, unless a replica still has an unknown tail or a hole in the WAL. */
