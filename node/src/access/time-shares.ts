@@ -17,6 +17,11 @@ export const turnMs = 10
 const sliceMs = 2
 /** The most jobs that `beginUnhurried` slows down at once. Further jobs run at normal speed, because each holds memory. */
 const unhurriedMax = 8
+/**
+ * The age from which an unhurried job gets longer slices on a busy node. It outlasts a full garbage collection, which makes
+ * every turn slow. Longer slices would make those turns slower still, because V8 marks in proportion to what is allocated.
+ */
+export const overdueMs = 1000
 
 /** Whose work it is. A caller without a login has a share of its own. */
 export type Payer = Pick<Caller, 'login' | 'door' | 'peer'>
@@ -41,7 +46,7 @@ export class TimeShares {
    * The unhurried jobs that wait for their next slice, oldest first.
    * Invariant: `#giveSlice` has scheduled a turn exactly while the list is not empty.
    */
-  readonly #nextSlices: ((forMs: number) => void)[] = []
+  readonly #nextSlices: ((waitedMs: number) => void)[] = []
 
   constructor(host: Pick<Host, 'monotonicMs' | 'nextTurn'>) {
     this.#host = host
@@ -109,8 +114,9 @@ export class TimeShares {
 
   /**
    * Works like `begin` for long work that is not urgent, such as a report. After their first slices, such jobs share one
-   * slice of `sliceMs` in each turn, because a send needs several turns on each of its nodes. On a busy node the slices are
-   * longer, so that the jobs still get about a third of the time. Work that the payer adds afterwards may overtake them.
+   * slice of `sliceMs` in each turn, because a send needs several turns on each of its nodes. After `overdueMs` the slices
+   * grow with the turns, so that the jobs get about a third of a busy node's time. Work that the payer adds afterwards may
+   * overtake them.
    */
   beginUnhurried<Result>(
     payer: Payer,
@@ -122,6 +128,7 @@ export class TimeShares {
       this.begin(payer, steps, failed, done)
       return
     }
+    const dueMs = this.#host.monotonicMs() + overdueMs
     let hasEnded = false
     const end = (): void => {
       if (!hasEnded) this.#unhurried -= 1
@@ -138,7 +145,10 @@ export class TimeShares {
           done(step.value)
           return
         }
-        const next = (nextMs: number): void => this.run(payer, () => takeSlice(nextMs))
+        const next = (waitedMs: number): void => {
+          const isOverdue = this.#host.monotonicMs() >= dueMs
+          this.run(payer, () => takeSlice(isOverdue ? Math.max(sliceMs, waitedMs / 2) : sliceMs))
+        }
         if (this.#nextSlices.push(next) === 1) this.#giveSlice()
       })
     this.#unhurried += 1
@@ -164,7 +174,7 @@ export class TimeShares {
       const first = this.#nextSlices.shift()
       const hasMore = this.#nextSlices.length > 0
       try {
-        first?.(Math.max(sliceMs, (this.#host.monotonicMs() - sinceMs) / 2))
+        first?.(this.#host.monotonicMs() - sinceMs)
       } finally {
         if (hasMore) this.#giveSlice()
       }

@@ -1,6 +1,6 @@
 // The pacing of a node's part of reports, with a clock that only their steps advance.
 import { expect, test } from 'vitest'
-import { turnMs } from '../../src/access/time-shares.ts'
+import { overdueMs, turnMs } from '../../src/access/time-shares.ts'
 import { runTask } from '../../src/api/task.ts'
 import { pacedReportsMax, ReportPacer } from '../../src/handlers/common/report-pacer.ts'
 import type { MeteredReplica } from '../../src/partition/activity/replica-meter.ts'
@@ -28,7 +28,7 @@ function rig() {
     }
     return longestMs
   }
-  return { state, start, drain, turns }
+  return { state, start, drain, turns, host, pacer }
 }
 
 test('a report takes two milliseconds of each turn', () => {
@@ -42,8 +42,6 @@ test('a report takes two milliseconds of each turn', () => {
 test('several reports together take two milliseconds of each turn', () => {
   const { state, start, turns } = rig()
   for (let count = 0; count < 4; count += 1) start(100)
-  // Skip one turn. Starting four reports took 8 ms, so the pacer takes the node for busy and allows one longer slice.
-  for (const turn of turns.splice(0)) turn()
   while (state.ended < 4) {
     const fromMs = state.nowMs
     for (const turn of turns.splice(0)) turn()
@@ -52,14 +50,28 @@ test('several reports together take two milliseconds of each turn', () => {
   expect(state.nowMs).toBe(400)
 })
 
-test('a report gets a third of the time of a busy node', () => {
+test('slow turns do not lengthen the slices of a report until it is overdue, and then it gets a third of the time', () => {
   const { state, start, turns } = rig()
-  start(100)
+  start(1000)
   while (state.ended === 0) {
     state.nowMs += 16
+    const fromMs = state.nowMs
     for (const turn of turns.splice(0)) turn()
+    if (state.ended === 0) expect(state.nowMs - fromMs).toBe(fromMs < overdueMs ? 2 : 8)
   }
-  expect(state.nowMs).toBeLessThan(320)
+})
+
+test.each([
+  { firstPartMs: 0, longestMs: 2 },
+  { firstPartMs: 1000, longestMs: 350 },
+])('a later part gets the time that a first part of $firstPartMs ms has left', (each) => {
+  const { state, drain, host, pacer } = rig()
+  state.nowMs = each.firstPartMs
+  const work = mapInSteps(Array(600).fill(0), () => state.nowMs++)
+  const scope = { host: { ...host, after: () => {} }, failed: expect.unreachable as () => void }
+  runTask(scope, pacer.continued(work, 0), () => state.ended++)
+  expect(drain()).toBe(each.longestMs)
+  expect(state.ended).toBe(1)
 })
 
 test('a report ends soon after its time even if each turn takes 100 ms', () => {

@@ -16,7 +16,6 @@ import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Steps } from '../../text/steps.ts'
 import type { LedShard, Needs } from '../common/context.ts'
 import { callUnlessSilent, servedBy } from '../common/peer-calls.ts'
-import { secondPartMs } from '../common/report-pacer.ts'
 
 type Context = Needs<'host' | 'cluster' | 'peers' | 'replicas' | 'reports'>
 
@@ -78,10 +77,11 @@ export const shardsMethod: PeerMethod<ValueOf<typeof requestSchema>, ShardsAnswe
   request: requestSchema,
   reply: answerSchema,
   serve: servedBy(function* (context, { without, others = [] }) {
+    const arrivedMs = context.host.monotonicMs()
     const led = yield* context.replicas.led()
-    return yield* context.reports.paced(
+    return yield* context.reports.continued(
       shardsHere(context, led, [without, ...others]),
-      secondPartMs,
+      arrivedMs,
     )
   }),
 }

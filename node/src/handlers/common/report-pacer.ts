@@ -15,8 +15,8 @@ export const pacedReportsMax = 32
 
 /** The usual time for a report. It must outlast a full garbage collection, during which all steps are much slower. */
 const reportMs = limits.peerQuestionTimeoutMs / 2
-/** The time for the second part of a report that has already had the usual time for its first part. */
-export const secondPartMs: number = limits.peerQuestionTimeoutMs / 8
+/** The time for all parts of a report together. It leaves some time after a first part that has used up `reportMs`. */
+const allPartsMs = 1.25 * reportMs
 
 type ReportHost = Pick<Host, 'monotonicMs' | 'nextTurn'>
 
@@ -43,6 +43,11 @@ export class ReportPacer {
     } finally {
       this.#unfinished -= 1
     }
+  }
+
+  /** Works like `paced` for a later part of a report whose request arrived at `arrivedMs`. */
+  continued<Result>(steps: Steps<Result>, arrivedMs: number): Task<Result> {
+    return this.paced(steps, arrivedMs + allPartsMs - this.#host.monotonicMs())
   }
 
   *#pausingUntil<Result>(dueMs: number, steps: Steps<Result>): Steps<Result> {

@@ -34,7 +34,6 @@ import { fillingLimits, largestTopics } from '../common/filling-limits.ts'
 import { lanesOf, readRecord } from '../common/group-lookup.ts'
 import { firstWithin, firstWithinInSteps } from '../common/page.ts'
 import { servedBy } from '../common/peer-calls.ts'
-import { secondPartMs } from '../common/report-pacer.ts'
 import { indexHere, listBytesMax, readStates } from '../groups/states.ts'
 import { kafkaMembersHere } from '../kafka/members.ts'
 import { type Summary, sum, summaryOf, summarySchema, sumOf } from './summary.ts'
@@ -127,6 +126,7 @@ export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, C
   request: requestSchema,
   reply: answerSchema,
   serve: servedBy(function* (context, { subjects, isBrief = false }) {
+    const arrivedMs = context.host.monotonicMs()
     const { topics, usages } = yield* context.reports.paced(ofTopics(context, subjects))
     const lanes = subjects.map(({ groupId = 0 }) => lanesOf(context, groupId))
     const states = yield* readStates(lanes.flat(), true)
@@ -142,7 +142,7 @@ export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, C
         filling: fillingOf(context, { topicId, groupId }, usages),
       }),
     )
-    const facts = yield* context.reports.paced(collecting, secondPartMs / 2)
+    const facts = yield* context.reports.continued(collecting, arrivedMs)
     const reads = facts.flatMap(
       ({ summary }, at) => summary?.hot.map((key) => nameKey(key, lanes[at]!)) ?? [],
     )
@@ -155,7 +155,7 @@ export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, C
       refusing,
       largest: isAnyFull ? largestTopics(context) : undefined,
       fullLimits: fillingLimits(context, (usages.get(0) ?? []).filter(isRefusing)),
-      facts: yield* context.reports.paced(firstWithinInSteps(facts), secondPartMs / 2),
+      facts: yield* context.reports.continued(firstWithinInSteps(facts), arrivedMs),
     }
   }),
 }
