@@ -5,7 +5,7 @@
 // milliseconds, whereas a full one visits the whole heap. The caches therefore drop records early, and these flags make
 // a minor collection come before a full one.
 import { availableParallelism } from 'node:os'
-import { PerformanceObserver } from 'node:perf_hooks'
+import { PerformanceObserver, performance } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { nativeBytes } from '../observe/memory-meter.io.ts'
 import type { MemoryMeter } from '../observe/memory-meter.ts'
@@ -56,6 +56,16 @@ const collectedShare = 0.75
 /** With less growth than `min`, a nearly full node would do little but collect garbage. */
 const growingPercent = { min: 10, max: 150 }
 
+/** A node with many replicas starts a full collection early if it is idle, and its heap has grown since the last one. */
+const idleCollection = {
+  checkEveryMs: 2000,
+  /** The event loop counts as idle if it has worked for less than this fraction of the time since the last check. */
+  utilizationMax: 0.1,
+  /** The heap must have grown by this fraction, and by `grownBytesMin`, which is more than the young generation holds. */
+  grownShare: 0.25,
+  grownBytesMin: 32 * 1024 * 1024,
+} as const
+
 /** V8's flags are not a stable interface, so they are set only on Node.js 24, where their effect was measured. */
 const measuredVersion = /^24\./
 
@@ -65,6 +75,7 @@ export function setV8Flags(meter: MemoryMeter, processBytes: number): void {
   for (const flag of flags) setFlagsFromString(flag)
   if (availableParallelism() < ampleCores) setFlagsFromString(oneHelperFlag)
   updateAfterCollections('--heap-growing-percent', () => heapGrowingPercent(meter, processBytes))
+  collectWhenIdle(meter)
   const options = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
   if (/semi[-_]space/.test(options)) return
   updateAfterCollections('--semi-space-growth-factor', semiSpaceGrowthFactor)
@@ -78,6 +89,23 @@ export function tuneForReplicas(count: number): void {
   hasManyReplicas = true
   if (!measuredVersion.test(process.versions.node)) return
   for (const flag of manyReplicasFlags) setFlagsFromString(flag)
+}
+
+/**
+ * Moves full collections of a large heap into idle periods. V8 would start them in a burst of work, such as a backup.
+ * If its helper thread then lacks CPU time, the event loop must mark too, which delays sends by hundreds of milliseconds.
+ */
+function collectWhenIdle(meter: MemoryMeter): void {
+  const { checkEveryMs, utilizationMax, grownShare, grownBytesMin } = idleCollection
+  let before = performance.eventLoopUtilization()
+  setInterval(() => {
+    const { utilization } = performance.eventLoopUtilization(before)
+    before = performance.eventLoopUtilization()
+    if (!hasManyReplicas || utilization >= utilizationMax) return
+    const liveBytes = meter.live().heapBytes
+    const grownBytes = meter.allocated().heapBytes - liveBytes
+    if (grownBytes >= Math.max(grownBytesMin, grownShare * liveBytes)) meter.refresh()
+  }, checkEveryMs).unref()
 }
 
 /** Sets a V8 flag to the result of `wantedValue`, and recomputes it after every garbage collection. */

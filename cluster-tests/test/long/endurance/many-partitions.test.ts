@@ -241,17 +241,22 @@ test('5,000 partitions rest, bear backups and inspection, and fail over quickly'
   const thrice = (work: () => Promise<unknown>) => async () => {
     for (let round = 0; round < 3; round += 1) await work()
   }
-  for (const name of ['the first backup', 'the second backup']) {
-    await measureBeside(cluster, client, name, async () => {
-      await command(cluster, 'backup', 'create', backups)
-    })
+  const backup = async (): Promise<void> => {
+    await command(cluster, 'backup', 'create', backups)
   }
+  await measureBeside(cluster, client, 'the first backup', backup)
+  await measureBeside(cluster, client, 'the second backup', backup)
   const doctor = thrice(() => command(cluster, 'doctor'))
   await measureBeside(cluster, client, 'doctor', doctor)
   const browse = thrice(() => browseConsole(cluster.node('n1').http))
   await measureBeside(cluster, client, 'the console', browse)
   const watch = thrice(() => monitor(cluster))
   await measureBeside(cluster, client, "status, metrics and Kafka's Metadata", watch)
+  // The nodes have collected their garbage while they were idle. This phase is long enough to force full collections.
+  await measureBeside(cluster, client, 'twelve rounds without a pause', async () => {
+    for (let round = 0; round < 12; round += 1)
+      for (const work of [backup, doctor, browse]) await work()
+  })
 
   const peaks = cluster.nodes.map((node) => Math.round(peakMemoryBytes(node) / mib))
   report(`the nodes have used at most ${peaks.join(', ')} MiB`)
