@@ -18,10 +18,10 @@ const sliceMs = 2
 /** The most jobs that `beginUnhurried` slows down at once. Further jobs run at normal speed, because each holds memory. */
 const unhurriedMax = 8
 /**
- * The age from which an unhurried job gets longer slices on a busy node. It outlasts a full garbage collection, which makes
- * every turn slow. Longer slices would make those turns slower still, because V8 marks in proportion to what is allocated.
+ * The age from which an unhurried job gets longer slices on a busy node. V8 aims to finish a full garbage collection in
+ * this time. A collection makes every turn slow, and longer slices would make those turns slower still.
  */
-export const overdueMs = 1000
+export const overdueMs = 500
 
 /** Whose work it is. A caller without a login has a share of its own. */
 export type Payer = Pick<Caller, 'login' | 'door' | 'peer'>

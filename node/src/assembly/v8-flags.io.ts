@@ -61,7 +61,7 @@ const idleCollection = {
   checkEveryMs: 2000,
   /** The event loop counts as idle if it has worked for less than this fraction of the time since the last check. */
   utilizationMax: 0.1,
-  /** The heap must have grown by this fraction, and by `grownBytesMin`, which is more than the young generation holds. */
+  /** The heap must have grown by this fraction, and by `grownBytesMin`. The young generation does not count. */
   grownShare: 0.25,
   grownBytesMin: 32 * 1024 * 1024,
 } as const
@@ -69,7 +69,7 @@ const idleCollection = {
 /** V8's flags are not a stable interface, so they are set only on Node.js 24, where their effect was measured. */
 const measuredVersion = /^24\./
 
-/** `processBytes` is the memory limit of the process. */
+/** Sets the flags, and keeps tuning the collector for the rest of the process. `processBytes` is the process's memory limit. */
 export function setV8Flags(meter: MemoryMeter, processBytes: number): void {
   if (!measuredVersion.test(process.versions.node)) return
   for (const flag of flags) setFlagsFromString(flag)
@@ -98,13 +98,17 @@ export function tuneForReplicas(count: number): void {
 function collectWhenIdle(meter: MemoryMeter): void {
   const { checkEveryMs, utilizationMax, grownShare, grownBytesMin } = idleCollection
   let before = performance.eventLoopUtilization()
+  let wasDue = false
   setInterval(() => {
     const { utilization } = performance.eventLoopUtilization(before)
     before = performance.eventLoopUtilization()
-    if (!hasManyReplicas || utilization >= utilizationMax) return
     const liveBytes = meter.live().heapBytes
-    const grownBytes = meter.allocated().heapBytes - liveBytes
-    if (grownBytes >= Math.max(grownBytesMin, grownShare * liveBytes)) meter.refresh()
+    const grownBytes = meter.allocated().heapBytes - youngSpace().usedBytes - liveBytes
+    const hasGrown = grownBytes >= Math.max(grownBytesMin, grownShare * liveBytes)
+    const isDue = hasManyReplicas && hasGrown && utilization < utilizationMax
+    // A single check could take the first moments of a burst for an idle period.
+    if (isDue && wasDue) meter.refresh()
+    wasDue = isDue
   }, checkEveryMs).unref()
 }
 
@@ -141,7 +145,11 @@ function heapGrowingPercent(meter: MemoryMeter, processBytes: number): number {
  * permanently, because V8 shrinks the young generation of an idle node.
  */
 function semiSpaceGrowthFactor(): number {
+  return youngSpace().capacityBytes < 0.75 * semiSpaceBytesMax ? 2 : 1
+}
+
+function youngSpace(): { readonly usedBytes: number; readonly capacityBytes: number } {
   const young = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space')
-  const capacityBytes = young === undefined ? 0 : young.space_used_size + young.space_available_size
-  return capacityBytes < 0.75 * semiSpaceBytesMax ? 2 : 1
+  const usedBytes = young?.space_used_size ?? 0
+  return { usedBytes, capacityBytes: usedBytes + (young?.space_available_size ?? 0) }
 }

@@ -13,12 +13,16 @@ const refreshIntervalMs = 10_000
 
 export class ProcessMemoryMeter implements MemoryMeter {
   #live = this.allocated()
-  /** The time at which the last full collection ended or was asked for. */
+  /** The time at which the last full collection began, ended or was asked for. */
   #collectedMs = Number.NEGATIVE_INFINITY
 
   constructor() {
     new PerformanceObserver((list) => {
-      if (list.getEntries().some(isFullCollection)) this.#collected()
+      const kinds = list.getEntries().map(kindOf)
+      // A request during a collection would make V8 finish that collection in one long pause.
+      if (kinds.includes(constants.NODE_PERFORMANCE_GC_INCREMENTAL))
+        this.#collectedMs = performance.now()
+      if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) this.#collected()
     }).observe({ type: 'gc' })
   }
 
@@ -55,8 +59,8 @@ export class ProcessMemoryMeter implements MemoryMeter {
   }
 }
 
-function isFullCollection(entry: PerformanceEntry): boolean {
-  return Reflect.get(entry, 'detail').kind === constants.NODE_PERFORMANCE_GC_MAJOR
+function kindOf(entry: PerformanceEntry): number {
+  return Reflect.get(entry, 'detail').kind
 }
 
 function least(one: MemoryUse, other: MemoryUse): MemoryUse {

@@ -52,7 +52,7 @@ test('several reports together take two milliseconds of each turn', () => {
 
 test('slow turns do not lengthen the slices of a report until it is overdue, and then it gets a third of the time', () => {
   const { state, start, turns } = rig()
-  start(1000)
+  start(200, 1000)
   while (state.ended === 0) {
     state.nowMs += 16
     const fromMs = state.nowMs

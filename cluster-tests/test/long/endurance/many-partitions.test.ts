@@ -252,7 +252,8 @@ test('5,000 partitions rest, bear backups and inspection, and fail over quickly'
   await measureBeside(cluster, client, 'the console', browse)
   const watch = thrice(() => monitor(cluster))
   await measureBeside(cluster, client, "status, metrics and Kafka's Metadata", watch)
-  // The nodes have collected their garbage while they were idle. This phase is long enough to force full collections.
+  // The nodes have collected their garbage while they were idle. In this phase, about 200 MB or more reach the old
+  // generation of each node, so that full collections fall into the work.
   await measureBeside(cluster, client, 'twelve rounds without a pause', async () => {
     for (let round = 0; round < 12; round += 1)
       for (const work of [backup, doctor, browse]) await work()

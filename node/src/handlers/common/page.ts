@@ -40,8 +40,8 @@ const pagePartitionsMax = 2 * limits.partitionsPerTopicMax
 const itemPartitionsMin = 8
 
 /**
- * Returns the first items for which the nodes are asked in one page of a report. Every node answers within one turn of
- * its event loop, so the page is limited by that work.
+ * Returns the first items for which the nodes are asked in one page of a report. Every node must answer well within the
+ * timeout of a peer request, so the page is limited by that work.
  */
 export function firstToAsk<Item>(
   items: Iterable<Item>,

@@ -15,7 +15,7 @@ export const pacedReportsMax = 32
 
 /** The usual time for a report. It must outlast a full garbage collection, during which all steps are much slower. */
 const reportMs = limits.peerQuestionTimeoutMs / 2
-/** The time for all parts of a report together. It leaves some time after a first part that has used up `reportMs`. */
+/** Later parts of a report stop pausing this long after its request has arrived. */
 const allPartsMs = 1.25 * reportMs
 
 type ReportHost = Pick<Host, 'monotonicMs' | 'nextTurn'>

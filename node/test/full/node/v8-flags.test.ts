@@ -22,31 +22,35 @@ const script = `
   console.log(JSON.stringify([before, during, isMidTier, isOptimized(late, 100_000)]))
 `
 
-/** Reports a heap that has grown by 64 MB, works for the given share of six seconds, and prints whether a collection was requested. */
-const growingScript = (replicas: number, busyShare: number) => `
+const idleAndGrown = { replicas: 1000, busyShare: 0, liveMb: 100, allocatedMb: 180 }
+
+/** Returns a program that works for a share of eight seconds, and prints whether a collection was requested. */
+const growingScript = ({ replicas, busyShare, liveMb, allocatedMb }: typeof idleAndGrown) => `
   import { setV8Flags, tuneForReplicas } from '${source}'
-  const use = (heapBytes) => () => ({ heapBytes, processBytes: 2 * heapBytes })
+  const use = (mb) => () => ({ heapBytes: 1e6 * mb, processBytes: 2e6 * mb })
   let requests = 0
-  setV8Flags({ live: use(100e6), allocated: use(164e6), refresh: () => requests++ }, 2 ** 30)
+  setV8Flags({ live: use(${liveMb}), allocated: use(${allocatedMb}), refresh: () => requests++ }, 2 ** 31)
   tuneForReplicas(${replicas})
   setInterval(() => {
     for (const endMs = performance.now() + 100 * ${busyShare}; performance.now() < endMs; );
   }, 100)
-  setTimeout(() => process.exit(console.log(String(requests > 0))), 6100)
+  setTimeout(() => process.exit(console.log(String(requests > 0))), 8100)
 `
 
-test.concurrent.for([
-  { replicas: 1000, busyShare: 0, collects: true },
-  { replicas: 1000, busyShare: 0.3, collects: false },
-  { replicas: 100, busyShare: 0, collects: false },
-])(
-  'a node with $replicas replicas that works $busyShare of the time collects early: $collects',
-  async ({ replicas, busyShare, collects }, { expect }) => {
-    const args = ['--input-type=module', '-e', growingScript(replicas, busyShare)]
-    const { stdout } = await promisify(execFile)(process.execPath, args)
-    expect(JSON.parse(stdout)).toBe(collects)
-  },
-)
+test('only an idle node with many replicas and a grown heap collects early', async () => {
+  const collects = async (change: Partial<typeof idleAndGrown>) => {
+    const args = ['--input-type=module', '-e', growingScript({ ...idleAndGrown, ...change })]
+    return JSON.parse((await promisify(execFile)(process.execPath, args)).stdout)
+  }
+  const changes = [
+    {},
+    { busyShare: 0.2 },
+    { replicas: 100 },
+    { allocatedMb: 132 },
+    { liveMb: 400, allocatedMb: 480 },
+  ]
+  expect(await Promise.all(changes.map(collects))).toEqual([true, false, false, false, false])
+})
 
 test('with many replicas, optimized code stays, and other code reaches the top tier only if it stays hot', () => {
   const flags = ['--allow-natives-syntax', '--no-concurrent-recompilation', '--no-warnings']
