@@ -16,7 +16,8 @@ import { needs } from '../../support/needs.ts'
 const largeTopicPartitions = 1000
 const smallTopics = 2000
 const partitions = 3 * largeTopicPartitions + smallTopics
-const idleMs = 30_000
+/** An idle node may run one full garbage collection, which takes a second of CPU time. It counts, but must not dominate. */
+const idleMs = 60_000
 const sendIntervalMs = 10
 
 function report(line: string): void {
