@@ -102,10 +102,11 @@ function collectWhenIdle(meter: MemoryMeter): void {
   setInterval(() => {
     const { utilization } = performance.eventLoopUtilization(before)
     before = performance.eventLoopUtilization()
+    if (!hasManyReplicas) return
     const liveBytes = meter.live().heapBytes
     const grownBytes = meter.allocated().heapBytes - youngSpace().usedBytes - liveBytes
     const hasGrown = grownBytes >= Math.max(grownBytesMin, grownShare * liveBytes)
-    const isDue = hasManyReplicas && hasGrown && utilization < utilizationMax
+    const isDue = hasGrown && utilization < utilizationMax
     // A single check could take the first moments of a burst for an idle period.
     if (isDue && wasDue) meter.refresh()
     wasDue = isDue

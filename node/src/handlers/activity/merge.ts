@@ -7,7 +7,11 @@ import type { TopicMetadata } from '../../metadata/machine.ts'
 import { latencyBoundsSeconds } from '../../observe/histogram.ts'
 import type { ValuesByNodes } from '../../partition/activity/node-history.ts'
 import { nodesKey } from '../../partition/activity/section.ts'
-import type { SeriesName, SeriesValues } from '../../partition/activity/series-set.ts'
+import {
+  commitNames,
+  type SeriesName,
+  type SeriesValues,
+} from '../../partition/activity/series-set.ts'
 
 /** What one node has measured in a list of intervals. */
 export interface NodeValues {
@@ -86,10 +90,6 @@ function valueAt(values: SeriesValues, name: SeriesName, at: number): number {
   return values[name]?.[at] ?? 0
 }
 
-const bucketNames = [...latencyBoundsSeconds, Number.POSITIVE_INFINITY].map(
-  (_, bucket): SeriesName => `commit${bucket}`,
-)
-
 /**
  * Returns a quantile of the commit latency of all nodes in one interval, or null if nothing was committed. Like
  * Prometheus, it assumes that the values in a bucket are spread evenly.
@@ -100,11 +100,11 @@ export function commitQuantileMs(
   at: number,
 ): number | null {
   const bounds = latencyBoundsSeconds
-  const counts = bucketNames.map((name) =>
+  const counts = commitNames.map((name) =>
     nodes.reduce((sum, values) => sum + valueAt(values, name, at), 0),
   )
-  let rank = quantile * counts.reduce((sum, count) => sum + count, 0)
   if (counts.every((count) => count === 0)) return null
+  let rank = quantile * counts.reduce((sum, count) => sum + count, 0)
   for (const [bucket, count] of counts.entries()) {
     if (count > 0 && rank <= count) {
       const low = bounds[bucket - 1] ?? 0

@@ -17,7 +17,13 @@ import {
   ReplicaMeter,
 } from './replica-meter.ts'
 import { ActivitySection, nodesKey } from './section.ts'
-import { type SeriesBudget, type SeriesName, SeriesSet, type SeriesValues } from './series-set.ts'
+import {
+  commitNames,
+  type SeriesBudget,
+  type SeriesName,
+  SeriesSet,
+  type SeriesValues,
+} from './series-set.ts'
 
 export interface HistoryDependencies {
   metadata(): MetadataMachine
@@ -155,8 +161,7 @@ export class NodeHistory {
   /** Returns the bucket counts of the commit latency at the leaders on this node. */
   commitsIn(intervals: readonly SampleInterval[]): SeriesValues {
     const values: SeriesValues = {}
-    const names = this.#commitCounts.map((_, bucket) => `commit${bucket}` as const)
-    this.#commits.readInto(values, names, intervals)
+    this.#commits.readInto(values, commitNames, intervals)
     return values
   }
 
@@ -201,7 +206,7 @@ export class NodeHistory {
   #sampleCommits(step: number): void {
     const { counts } = this.#dependencies.commitSeconds
     for (const [bucket, count] of counts.entries()) {
-      this.#commits.add(`commit${bucket}`, step, count - (this.#commitCounts[bucket] ?? 0))
+      this.#commits.add(commitNames[bucket]!, step, count - (this.#commitCounts[bucket] ?? 0))
     }
     this.#commitCounts = [...counts]
   }

@@ -1,6 +1,7 @@
 // The time series of one topic or group, by name. A series is allocated when it first gets a value other than 0, so
 // idle topics cost no memory. All sets of a node share one limit on the number of series.
 
+import { latencyBoundsSeconds } from '../../observe/histogram.ts'
 import { type SampleInterval, TimeSeries } from '../../observe/time-series.ts'
 
 export type SeriesName =
@@ -18,6 +19,12 @@ export type SeriesName =
   | 'oldKnown'
   /** The count of one bucket of the commit latency. */
   | `commit${number}`
+
+/** The series names of the commit latency histogram, one for each bucket. The last bucket has no upper bound. */
+export const commitNames: readonly SeriesName[] = Array.from(
+  { length: latencyBoundsSeconds.length + 1 },
+  (_, bucket) => `commit${bucket}` as const,
+)
 
 /** The values of some series in a list of intervals. A series that is absent has only zeros, and null is unknown. */
 export type SeriesValues = Partial<Record<SeriesName, (number | null)[]>>
