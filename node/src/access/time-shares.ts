@@ -18,8 +18,8 @@ const sliceMs = 2
 /** The most jobs that `beginUnhurried` slows down at once. Further jobs run at normal speed, because each holds memory. */
 const unhurriedMax = 8
 /**
- * The age from which an unhurried job gets longer slices on a busy node. V8 aims to finish a full garbage collection in
- * this time. A collection makes every turn slow, and longer slices would make those turns slower still.
+ * After an unhurried job has run for this long, it gets longer slices on a busy node. The delay is the time in which V8
+ * aims to finish a full garbage collection. A collection makes every turn slow, and longer slices would add to that.
  */
 export const overdueMs = 500
 

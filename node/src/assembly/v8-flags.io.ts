@@ -28,7 +28,7 @@ const flags = [
  * gets only a fifth of the process's CPU time until a full collection ends.
  */
 const oneHelperFlag = '--optimize-gc-for-battery'
-/** A machine with fewer cores gets `oneHelperFlag`. Five is one core for the event loop and four for V8's threads. */
+/** The number of cores that a node needs to run its event loop and V8's four helper threads at the same time. */
 const ampleCores = 5
 
 /** The number of replicas from which `manyReplicasFlags` apply. */
@@ -61,15 +61,19 @@ const idleCollection = {
   checkEveryMs: 2000,
   /** The event loop counts as idle if it has worked for less than this fraction of the time since the last check. */
   utilizationMax: 0.1,
-  /** The heap must have grown by this fraction, and by `grownBytesMin`. The young generation does not count. */
+  /** The minimum growth of the old generation since the last full collection, as a fraction of the live heap. */
   grownShare: 0.25,
+  /** The minimum growth in bytes, so that a small heap is not collected too often. */
   grownBytesMin: 32 * 1024 * 1024,
 } as const
 
 /** V8's flags are not a stable interface, so they are set only on Node.js 24, where their effect was measured. */
 const measuredVersion = /^24\./
 
-/** Sets the flags, and keeps tuning the collector for the rest of the process. `processBytes` is the process's memory limit. */
+/**
+ * Sets V8's flags, and keeps adjusting the garbage collector until the process exits. `processBytes` is the memory limit
+ * of the process.
+ */
 export function setV8Flags(meter: MemoryMeter, processBytes: number): void {
   if (!measuredVersion.test(process.versions.node)) return
   for (const flag of flags) setFlagsFromString(flag)
@@ -93,7 +97,8 @@ export function tuneForReplicas(count: number): void {
 
 /**
  * Moves full collections of a large heap into idle periods. V8 would start them in a burst of work, such as a backup.
- * If its helper thread then lacks CPU time, the event loop must mark too, which delays sends by hundreds of milliseconds.
+ * If its helper thread then lacks CPU time, V8 does part of the collection on the main thread, which delays sends by
+ * hundreds of milliseconds.
  */
 function collectWhenIdle(meter: MemoryMeter): void {
   const { checkEveryMs, utilizationMax, grownShare, grownBytesMin } = idleCollection
@@ -107,7 +112,7 @@ function collectWhenIdle(meter: MemoryMeter): void {
     const grownBytes = meter.allocated().heapBytes - youngSpace().usedBytes - liveBytes
     const hasGrown = grownBytes >= Math.max(grownBytesMin, grownShare * liveBytes)
     const isDue = hasGrown && utilization < utilizationMax
-    // A single check could take the first moments of a burst for an idle period.
+    // Two checks in a row are required, because the node still looks idle just after a burst of work has begun.
     if (isDue && wasDue) meter.refresh()
     wasDue = isDue
   }, checkEveryMs).unref()

@@ -65,10 +65,10 @@ export class PartitionDirectory {
    * supervisor never acts on an older state, even after it has restarted.
    */
   reconciledIndex = 0
-  /** The replicas by topic id, then by partition. The arrays have holes for partitions that are not on this node. */
+  /** The replicas by topic id, then by partition. The arrays are sparse, because other partitions are on other nodes. */
   readonly #topics = new Map<number, HostedReplica[]>()
   #size = 0
-  /** The result of `all`. It is undefined after a replica was added or removed. */
+  /** The cached result of `all()`. Adding or removing a replica clears it. */
   #all: readonly HostedReplica[] | undefined
 
   /** The number of replicas, in any state. */

@@ -16,7 +16,10 @@ import { needs } from '../../support/needs.ts'
 const largeTopicPartitions = 1000
 const smallTopics = 2000
 const partitions = 3 * largeTopicPartitions + smallTopics
-/** An idle node may run one full garbage collection, which takes a second of CPU time. It counts, but must not dominate. */
+/**
+ * How long the CPU use of idle nodes is measured. One full garbage collection may fall into this time. It takes a second
+ * of CPU time, and so adds less than two percentage points to the result.
+ */
 const idleMs = 60_000
 const sendIntervalMs = 10
 

@@ -15,7 +15,7 @@ export const pacedReportsMax = 32
 
 /** The usual time for a report. It must outlast a full garbage collection, during which all steps are much slower. */
 const reportMs = limits.peerQuestionTimeoutMs / 2
-/** Later parts of a report stop pausing this long after its request has arrived. */
+/** The deadline of `continued`, measured from the arrival of the request. After it, the remaining steps run at once. */
 const allPartsMs = 1.25 * reportMs
 
 type ReportHost = Pick<Host, 'monotonicMs' | 'nextTurn'>

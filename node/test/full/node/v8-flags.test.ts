@@ -24,7 +24,10 @@ const script = `
 
 const idleAndGrown = { replicas: 1000, busyShare: 0, liveMb: 100, allocatedMb: 180 }
 
-/** Returns a program that works for a share of eight seconds, and prints whether a collection was requested. */
+/**
+ * Returns a program that runs for eight seconds, and keeps its event loop busy for the fraction `busyShare` of that time.
+ * It then prints whether a garbage collection was requested.
+ */
 const growingScript = ({ replicas, busyShare, liveMb, allocatedMb }: typeof idleAndGrown) => `
   import { setV8Flags, tuneForReplicas } from '${source}'
   const use = (mb) => () => ({ heapBytes: 1e6 * mb, processBytes: 2e6 * mb })
