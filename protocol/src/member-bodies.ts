@@ -18,6 +18,9 @@ import {
   text,
 } from './schema.ts'
 
+/** The start of the `step` that a member reports while the cluster refuses a handler's records. The error follows. */
+export const refusedSendsStep = 'waiting to send its records: '
+
 /** The limits of what a member may report. A node ignores a report that exceeds them. */
 export const reportLimits = {
   errors: 20,

@@ -132,7 +132,7 @@ export type { KafkaProducer, KafkaProducerId } from './kafka-transaction-operati
 export { deadLetterQueueOf } from './letter-copy.ts'
 export { maxFrameBytes, maxKafkaBatchBytes, maxStoredBatchBytes } from './limits.ts'
 export { decodeLz77, decodeLz77InSteps, isLz77Format } from './lz77/decode.ts'
-export { inFlightRecord, memberDescription } from './member-bodies.ts'
+export { inFlightRecord, memberDescription, refusedSendsStep } from './member-bodies.ts'
 export { decodeNkeySeed, decodePublicNkey, encodePublicNkey } from './nkey.ts'
 export { gapText, type OffsetGap, OffsetGaps } from './offset-gaps.ts'
 export type { BodySchema, Operation } from './operation.ts'

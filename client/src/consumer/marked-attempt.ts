@@ -4,10 +4,12 @@
 // earlier attempt already saved the mark, the handler is skipped, and the records in that mark are sent.
 import { QuorateError, type Verdict } from '@quorate/protocol'
 import { cancellingDueMs } from '@quorate/protocol/private'
+import { abortable } from '../common/abort.ts'
 import { invalid, shown } from '../common/arguments.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import type { ConsumerCore } from '../core/group/consumer-core.ts'
 import type { Lease } from '../core/group/lease.ts'
+import { isDeploymentFault } from '../core/group/refused-sends.ts'
 import { isDelayed, type PartitionShare, type TransactionRecord } from '../core/transact/shares.ts'
 import type { AttemptSteps } from './attempts.ts'
 import {
@@ -45,6 +47,8 @@ export class MarkedAttempt<Value> {
   #message: GivenMessage<Value>
   /** The promise of the most recent handler call. */
   #call: Promise<unknown> | undefined
+  /** The records of the most recent handler call, if their check has not succeeded. */
+  #unchecked: readonly TransactionRecord[] | undefined
 
   constructor(marking: Marking<Value>, lease: Lease) {
     const { group, idempotencyKey } = marking
@@ -82,7 +86,34 @@ export class MarkedAttempt<Value> {
       // does not start while the handler is still running.
       await this.#call?.catch(() => {})
       if (store.isDead) await new Promise(() => {})
-      if (lease.state === 'started') throw error
+      if (lease.state !== 'started') return
+      const sends = this.#unchecked
+      if (sends === undefined) throw error
+      await this.#untilAccepted(sends, error)
+      await this.run()
+    }
+  }
+
+  /**
+   * Repeats the check of the records until it succeeds, without a transaction of the store. The handler then runs only
+   * once more, however long the cluster refuses its records. Rejects if waiting cannot help.
+   */
+  async #untilAccepted(sends: readonly TransactionRecord[], thrown: unknown): Promise<void> {
+    const { refused } = this.#marking.core
+    const lease = this.#lease
+    try {
+      for (let error = thrown; this.#unchecked !== undefined && lease.state === 'started'; ) {
+        if (!(error instanceof QuorateError && isDeploymentFault(error))) throw error
+        const refusal = error
+        await abortable<void>(this.#message.signal, (resolve) => {
+          refused.wait(lease, refusal, resolve)
+          return undefined
+        })
+        error = await this.#checked(sends).catch((again: unknown) => again)
+      }
+      this.#message.signal.throwIfAborted()
+    } finally {
+      refused.end(lease)
     }
   }
 
@@ -156,15 +187,17 @@ export class MarkedAttempt<Value> {
    */
   async #checked(sends: readonly TransactionRecord[]): Promise<readonly TransactionRecord[]> {
     const { placement, environment } = this.#marking.client
+    this.#unchecked = sends
     const untilMs = environment.host.monotonicMs() + environment.limits.callDeadlineMs
     const shares = await new Promise<PartitionShare[]>((resolve, reject) => {
       placement.place(sends, 'none', untilMs, (placed) =>
         placed instanceof QuorateError ? reject(placed) : resolve(placed),
       )
     })
-    if (!sends.some(isDelayed)) return sends
     const timed = sends.map((record) => placement.withDueTime(record))
-    await Promise.all(shares.map((share) => this.#checkDelays(share, untilMs)))
+    if (sends.some(isDelayed))
+      await Promise.all(shares.map((share) => this.#checkDelays(share, untilMs)))
+    this.#unchecked = undefined
     return timed
   }
 

@@ -141,16 +141,62 @@ test('a call without its right fails at once and names the right', async () => {
   expect([await read(admin), await read(admin, invoices)]).toEqual([['first'], ['g']])
 })
 
-test('a refused message.send fails the attempt, and a consumer that loses its right ends', async () => {
-  const { c, admin, change, failure } = await locked()
-  await admin.producer().send(orders, 'a')
-  const billing = await c.connect({ user: 'billing' })
-  const options = { group, from: 'earliest', retry: { attempts: 1 }, onError: () => {} } as const
-  const consumer = await billing.consume(orders, options, (message) => message.send(invoices, 'b'))
-  await c.until(async () => (await admin.admin.listDeadLetters(group)).length === 1)
-  expect(JSON.stringify(await admin.admin.listDeadLetters(group))).toContain(
-    'QUORATE_PERMISSION: user billing lacks produce on topic shop.invoices; grant --produce shop.invoices',
-  )
+test.each([false, true])(
+  'a message waits for the grant that its handler lacks, without using up an attempt (store: %s)',
+  async (hasStore) => {
+    const { c, admin, change } = await locked()
+    await admin.producer().send(orders, 'a')
+    const billing = await c.connect({ user: 'billing' })
+    const attempts: number[] = []
+    const onError = vi.fn()
+    const store = hasStore && { store: sqliteStore(new DatabaseSync(':memory:')) }
+    const options = { group, retry: { attempts: 1 }, timeout: '2s', onError, ...store } as const
+    await billing.consume(orders, options, (message) => {
+      attempts.push(message.attempt)
+      message.send(invoices, 'b')
+    })
+    await c.advance('70s')
+    const lack =
+      'QUORATE_PERMISSION: user billing lacks produce on topic shop.invoices; grant --produce shop.invoices'
+    const warnings = c.timeline.filter(({ text }) => text.includes('QUORATE_CONSUMER_STALLED'))
+    expect(warnings.map(({ text }) => text)).toEqual(Array(3).fill(expect.stringContaining(lack)))
+    expect(JSON.stringify(await admin.admin.diagnose(orders))).toContain(lack)
+    expect(attempts).toEqual([1])
+
+    await change('grant', 'billing', 'produce', invoices.name)
+    await c.advance('6s')
+    expect(await read(admin, invoices)).toEqual(['b'])
+    // A store has rolled the first run back.
+    expect(attempts).toEqual(hasStore ? [1, 1] : [1])
+    expect(await admin.admin.describeGroup(group)).toMatchObject([{ lag: 0 }])
+    expect([await admin.admin.listDeadLetters(group), onError.mock.calls]).toEqual([[], []])
+  },
+)
+
+test.each([false, true])(
+  'a consumer that waits for a grant closes at once, and leaves its message to others (store: %s)',
+  async (hasStore) => {
+    const { c, admin, failure } = await locked()
+    await admin.producer().send(orders, 'a')
+    const store = hasStore && { store: sqliteStore(new DatabaseSync(':memory:')) }
+    const join = async (user: string) =>
+      (await c.connect({ user })).consume(
+        orders,
+        { group, retry: { attempts: 1 }, ...store },
+        (message) => message.send(invoices, `attempt ${message.attempt}`),
+      )
+    const consumer = await join('billing')
+    await c.advance('10s')
+    expect(await failure(consumer.close())).toBeUndefined()
+    await join('invoicing')
+    await c.advance('1s')
+    expect(await read(admin, invoices)).toEqual(['attempt 1'])
+  },
+)
+
+test('a consumer that loses its right ends', async () => {
+  const { c, change, failure } = await locked()
+  const consumer = await (await c.connect({ user: 'billing' })).consume(orders, { group }, () => {})
   const ended = failure(consumer.closed)
   await change('revoke', 'billing', 'group', group)
   expect(await ended).toMatchObject(refused('billing at shop.orders: user billing lacks consume'))

@@ -18,6 +18,7 @@ import { Transaction, type TransactionParts } from '../transact/transaction.ts'
 import type { ConsumerListener, ConsumerSettings } from './consumer-settings.ts'
 import { isCommitting, type Lease, type Verdict, type Work } from './lease.ts'
 import type { PrefetchBuffer } from './prefetch-buffer.ts'
+import { isDeploymentFault, type RefusedSends } from './refused-sends.ts'
 
 interface Commit {
   readonly lease: Lease
@@ -32,6 +33,7 @@ export class AckCommits {
   readonly #group: string
   readonly #timeoutMs: number
   readonly #buffer: PrefetchBuffer
+  readonly #refused: RefusedSends
   readonly #listener: ConsumerListener
   /** The commits in progress. Invariant: the keys are exactly the leases in the state `committing`. */
   readonly #open = new Map<Lease, Commit>()
@@ -44,16 +46,18 @@ export class AckCommits {
     parts: TransactionParts,
     { group, timeoutMs }: ConsumerSettings,
     buffer: PrefetchBuffer,
+    refused: RefusedSends,
     listener: ConsumerListener,
   ) {
     this.#buffer = buffer
+    this.#refused = refused
     this.#parts = parts
     this.#group = group
     this.#timeoutMs = timeoutMs
     this.#listener = listener
     this.#withoutRecords = new Waiters(parts.environment.host, ({ lease }) => {
       const detail = `a schema did not finish validating the records that the handler sent within ${timeoutMs} ms`
-      this.#ended(lease, new QuorateError('QUORATE_HANDLER_TIMEOUT', detail))
+      this.#failWith(lease, new QuorateError('QUORATE_HANDLER_TIMEOUT', detail))
     })
   }
 
@@ -162,14 +166,26 @@ export class AckCommits {
         lease,
         error.detail ?? "the partition's leader no longer knows this lease",
       )
-    } else
-      this.fail(lease, { kind: 'fail', error: keptError(`${error.code}: ${error.message}`) }, error)
+    } else if (isDeploymentFault(error)) {
+      this.#refused.wait(lease, error, () => this.#retry(lease))
+    } else this.#failWith(lease, error)
+  }
+
+  #retry(lease: Lease): void {
+    const commit = this.#open.get(lease)
+    if (commit !== undefined) commit.transaction = undefined
+    this.advance(lease)
+  }
+
+  #failWith(lease: Lease, error: QuorateError): void {
+    this.fail(lease, { kind: 'fail', error: keptError(`${error.code}: ${error.message}`) }, error)
   }
 
   #remove(lease: Lease): boolean {
     const commit = this.#open.get(lease)
     if (commit === undefined) return false
     this.#withoutRecords.delete(commit)
+    this.#refused.end(lease)
     lease.run.member.owner.wake()
     return this.#open.delete(lease)
   }

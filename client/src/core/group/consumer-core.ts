@@ -11,6 +11,7 @@ import { groupLimits } from './group-limits.ts'
 import type { Lease, MemberOwner, Settled, Verdict, Work } from './lease.ts'
 import { type ConsumerParts, GroupMembership } from './membership.ts'
 import { PrefetchBuffer } from './prefetch-buffer.ts'
+import { RefusedSends } from './refused-sends.ts'
 import { SelfReport } from './self-report.ts'
 import { randomName } from './shared-parts.ts'
 import { WorkWatch } from './work-watch.ts'
@@ -19,6 +20,7 @@ const nothing: CreditDemand = { room: 0, ahead: 0, run: 1, standing: 0 }
 
 export class ConsumerCore {
   readonly commits: AckCommits
+  readonly refused: RefusedSends
   readonly #parts: ConsumerParts
   readonly #settings: ConsumerSettings
   readonly #listener: ConsumerListener
@@ -62,7 +64,12 @@ export class ConsumerCore {
     this.#buffer = new PrefetchBuffer(settings, stragglers, (lease, reason) =>
       this.#abort(lease, reason),
     )
-    this.commits = new AckCommits(parts, settings, this.#buffer, listener)
+    this.refused = new RefusedSends(environment, settings.group, {
+      isPaused: () => this.#isPaused,
+      giveBack: (lease, why) => this.#buffer.giveBack(lease, why),
+      resumed: (work) => this.proceed(work),
+    })
+    this.commits = new AckCommits(parts, settings, this.#buffer, this.refused, listener)
     this.#tempo = new Tempo(settings.concurrency * settings.batch)
     this.#watch = new WorkWatch(environment, settings, {
       timedOut: (work, error) => this.#timedOut(work, error),
@@ -162,7 +169,7 @@ export class ConsumerCore {
     if (this.#isPaused) this.#giveBackStarted(work)
   }
 
-  /** Ends the wait for the store, and restarts the work's timeout. */
+  /** Ends the wait for the store or for the cluster, and restarts the work's timeout. */
   proceed(work: Work): void {
     const nowMs = this.#parts.nowMs()
     this.#report.proceeds(work, nowMs)
@@ -375,6 +382,7 @@ export class ConsumerCore {
     if (isPaused === this.#isPaused || (this.#state !== 'open' && this.#state !== 'joining')) return
     this.#isPaused = isPaused
     for (const work of this.running) if (work.isWaiting) this.#giveBackStarted(work)
+    this.refused.giveBackAll()
     this.giveBackWaiting()
     this.#membership.announce()
   }
@@ -390,6 +398,7 @@ export class ConsumerCore {
 
   #abort(lease: Lease, reason: Error): void {
     this.commits.cancel(lease)
+    this.refused.end(lease)
     if (lease.abortReason !== undefined) return
     lease.abortReason = reason
     lease.work!.abortedMs = this.#parts.environment.host.monotonicMs()

@@ -60,6 +60,8 @@ export const groupLimits = {
    * maximum pause before a failing store is tried again.
    */
   storeWaitMs: 1_000,
-  /** The interval between the warnings of a consumer that is waiting for its store. */
+  /** The interval between the warnings of a consumer that is waiting for its store, or to send its records. */
   storeWarningMs: 30_000,
+  /** The first and the longest pause before the records of a handler are sent again after a refusal. */
+  refusedPauseMs: [200, 5_000],
 } as const

@@ -66,6 +66,8 @@ export interface Work extends Linked<Work> {
   isWaiting?: boolean
   /** The error that made the call wait for its store, if there was one. */
   storeError?: string | undefined
+  /** The error with which the cluster refuses the records that the call has sent. It suspends the call's timeout. */
+  refusal?: string | undefined
   /** When the abort signal of one of the call's records last fired. */
   abortedMs: number | undefined
   isOver: boolean

@@ -9,6 +9,7 @@ import {
   type RunningHandler,
   reportLimits,
 } from '@quorate/protocol'
+import { refusedSendsStep } from '@quorate/protocol/private'
 import type { CoreEnvironment } from '../base/environment.ts'
 import { jsonBytes } from '../cluster/reply.ts'
 import type { ConsumerSettings } from './consumer-settings.ts'
@@ -102,7 +103,7 @@ function storeWaitOf(works: Iterable<Work>, nowMs: number): { longestMs: number;
 }
 
 function runningOf(work: Work, nowMs: number): RunningHandler {
-  const { leases, startedMs, abortedMs, step, isWaiting } = work
+  const { leases, startedMs, abortedMs, step, isWaiting, refusal } = work
   const { id, taken } = leases[0]!
   const running = {
     id,
@@ -110,6 +111,8 @@ function runningOf(work: Work, nowMs: number): RunningHandler {
     runningMs: nowMs - startedMs,
     ...(abortedMs !== undefined && { aborted: true as const }),
   }
+  if (refusal !== undefined)
+    return { ...running, step: (refusedSendsStep + refusal).slice(0, reportLimits.stepLength) }
   if (isWaiting) return { ...running, step: 'waiting for a connection or a lock of its store' }
   if (step === undefined) return running
   const stepStack = step.stack?.()

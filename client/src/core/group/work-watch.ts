@@ -64,7 +64,7 @@ export class WorkWatch {
     const { running } = this
     for (const work of running) this.#abandonIfLate(work, nowMs)
     const [oldest] = running
-    if (oldest === undefined || oldest.isWaiting) return
+    if (oldest === undefined || isSuspended(oldest)) return
     if (timeoutMs >= longTimeoutMs && nowMs - oldest.startedMs >= timeoutMs / 2) {
       this.#warnOnce(
         'half',
@@ -125,7 +125,7 @@ export class WorkWatch {
     const { timeoutMs } = this.#settings
     const nowMs = this.#environment.host.monotonicMs()
     for (const work of this.running) {
-      if (work.isWaiting) continue
+      if (isSuspended(work)) continue
       if (nowMs < work.startedMs + timeoutMs) {
         this.#alarm.at(work.startedMs + timeoutMs)
         return
@@ -154,6 +154,10 @@ const timeout: ErrorCode = 'QUORATE_HANDLER_TIMEOUT'
 function isHeldBack({ run, state, done, offset }: Lease): boolean {
   const isAcked = (state === 'decided' || state === 'committing') && done !== undefined
   return isAcked && run.first?.state === 'started' && run.first.offset < offset
+}
+
+function isSuspended({ isWaiting, refusal }: Work): boolean {
+  return isWaiting === true || refusal !== undefined
 }
 
 function isOpen({ leases }: Work): boolean {

@@ -6,7 +6,7 @@
 // functions, and findings.ts orders their results.
 
 import type { Finding, MemberDescription } from '@quorate/protocol'
-import { unlimited } from '@quorate/protocol/private'
+import { refusedSendsStep, unlimited } from '@quorate/protocol/private'
 import { retentionOf } from '../../metadata/topic-config.ts'
 import { unmovedWords } from '../../partition/delivery/group-report.ts'
 import { ifDisksLost, noQuorum } from '../../text/no-quorum.ts'
@@ -242,6 +242,13 @@ export function stuckHandler(facts: GroupFacts): Finding | undefined {
   const member = members.find((each) => each.member === oldest.member)
   const running = member?.running?.find(({ id }) => id === ids[0])
   if (running?.step === storeStep) return undefined
+  if (running?.step?.startsWith(refusedSendsStep)) {
+    return finding('stuck-handler', {
+      cause: `the handler of ${ids[0]} is ${running.step}${behind(sums.behindStuck)}`,
+      advice: 'remove the cause that the error names; the member then continues by itself',
+      look: command('group stacks', group.name),
+    })
+  }
   if (member?.load?.iterator === 'asking') return neverAcknowledged(facts, ids[0]!, oldest.forMs)
   const aborted = member?.running?.find((each) => each.aborted)
   if (running === undefined && aborted !== undefined) {
