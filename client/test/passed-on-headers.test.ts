@@ -9,7 +9,7 @@ const read = (number: number) => {
   return headers
 }
 const isLeftOut = (headers: { [key]: string }) =>
-  isPassedOn({ key, value: Buffer.from(headers[key]) }, headers)
+  isPassedOn({ key, value: Buffer.from(headers[key]) }, headers, 'jobs', true)
 
 test('a copy is recognised among the last 50,000 values, and the object itself for ever', () => {
   const all = Array.from({ length: 100_001 }, (_, number) => read(number))

@@ -53,7 +53,8 @@ export interface SendOptions {
   /**
    * The record's headers. You may pass on the headers of a record that you have read. Those that the
    * library added to that record (`q-expires-at`, `q-origin` and `q-dead-…`) are left out, so only
-   * `ttl` sets a new expiry.
+   * `ttl` sets a new expiry. A `q-expires-at` in any other object than the record's own `headers`
+   * causes a process warning, because the client cannot know whether you have copied or set it.
    */
   readonly headers?: Readonly<Record<string, string | Uint8Array>>
   /**
@@ -163,7 +164,7 @@ export class EncodedRecord {
     if (value === null && this.key === null && isTombstoneCodec(topic.codec))
       throw invalid(`a tombstone for ${topic.name} needs a key; pass it as the option \`key\``)
     this.value = valueBytes(topic, value)
-    this.headers = isGiven(headers) ? headerList(headers) : noHeaders
+    this.headers = isGiven(headers) ? headerList(headers, topic.name, options) : noHeaders
     this.timestampMs = timeMs('timestamp', timestamp ?? nowMs)
     this.partition = isGiven(partition) ? wholeNumber('partition', partition) : undefined
     this.terms = schedule ?? sendTerms(options, this, timer)
@@ -332,7 +333,11 @@ function valueBytes(topic: Topic<never, unknown>, value: unknown): Uint8Array | 
 
 const textOf = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause))
 
-function headerList(headers: Readonly<Record<string, string | Uint8Array>>): RecordHeader[] {
+function headerList(
+  headers: Readonly<Record<string, string | Uint8Array>>,
+  topic: string,
+  { ttl }: SendOptions,
+): RecordHeader[] {
   if (!isObject(headers)) {
     const detail = `headers are ${shown(headers)}, not an object whose values are strings or bytes`
     throw invalid(detail)
@@ -341,7 +346,7 @@ function headerList(headers: Readonly<Record<string, string | Uint8Array>>): Rec
   for (const [key, value] of Object.entries<unknown>(headers)) {
     if (value === undefined) continue
     const header = { key, value: value === null ? null : takeBytes(`header '${key}'`, value) }
-    if (!isPassedOn(header, headers)) list.push(header)
+    if (!isPassedOn(header, headers, topic, isGiven(ttl))) list.push(header)
   }
   return list
 }

@@ -1,8 +1,10 @@
 // Decides which headers a send leaves out. Expiry, origin and dead-letter headers describe one stored
 // record, so they must not reach a new record when a program passes on the headers that it has read. A
 // copy such as `{ ...message.headers }` shows no sign of its source, so this file remembers the values
-// that the process has read.
+// that the process has read. Released programs rely on that, and also on setting the expiry header themselves.
+// Two deadlines can be equal, so the program gets a warning whenever only the value can decide.
 import { expiryHeader, originHeader, type RecordHeader } from '@quorate/protocol'
+import { warnOnce } from '../common/warning.io.ts'
 
 type Headers = Readonly<Record<string, unknown>>
 
@@ -70,11 +72,32 @@ export function noteReadHeaders(headers: Readonly<Record<string, string>>): void
  * `given` holds all headers of the send. A value that the process first saw in one of its own sends does not
  * count as copied. A program can therefore keep sending a fixed expiry time, even if it reads its own records.
  */
-export function isPassedOn({ key, value }: RecordHeader, given: Headers): boolean {
+export function isPassedOn(
+  { key, value }: RecordHeader,
+  given: Headers,
+  topic: string,
+  hasTtl: boolean,
+): boolean {
   if (value === null || !key.startsWith('q-')) return false
   if (key.startsWith(deadLetterPrefix)) return given[deadLetterMark] !== undefined
   if (key === originHeader) return origins.see(decoder.decode(value), 'set') === 'read'
   if (key !== expiryHeader) return false
   const expiry = decoder.decode(value)
-  return expiryOfObject.get(given) === expiry || expiries.see(expiry, 'set') === 'read'
+  if (expiryOfObject.get(given) === expiry) return true
+  const isCopy = expiries.see(expiry, 'set') === 'read'
+  // A `ttl` replaces the header, so the header's source does not matter then.
+  if (!hasTtl) warnOfExpiryHeader(topic, isCopy)
+  return isCopy
+}
+
+function warnOfExpiryHeader(topic: string, isCopy: boolean): void {
+  const result = isCopy
+    ? 'is left out, because this process has read a record with the same value. The new record does not expire'
+    : 'is kept, so the record expires at that time, even if the header was copied from another record'
+  warnOnce(
+    `expiry header ${isCopy} ${topic}`,
+    'QUORATE_INVALID_ARGUMENT',
+    `the header ${expiryHeader} of a record for ${topic} ${result}. ` +
+      'Remove the header, and use the option `ttl` if the record should expire.',
+  )
 }

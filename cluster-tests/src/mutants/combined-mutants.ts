@@ -11,7 +11,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     name: 'expiry-passed-on',
     harm: 'a reminder inherits the expiry of the message whose headers it was given',
     patches: [
-      inFile('client/src/producer/send.ts')('if (!isPassedOn(header, headers)) list', 'list'),
+      inFile('client/src/producer/send.ts')('if (!isPassedOn(header, headers, topic, isGiven(ttl))) list', 'list'),
     ],
     says: /although it was sent without a ttl/,
   },

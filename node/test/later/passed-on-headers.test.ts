@@ -93,7 +93,6 @@ test('a dead letter that is sent again has only the headers of the program', asy
 
 test('a header that is set on purpose is stored, also after the program has read it back', async () => {
   const { client, producer } = await sceneWithJob(94_005)
-  const warnings = processWarnings()
   const [job] = await recordsOf(client, jobs)
   const meant = { 'q-expires-at': '8000000000001', 'q-origin': 'mine', 'q-dead-id': 'mine' }
   await producer.send(next, 'a', { headers: { ...job!.headers, ...meant } })
@@ -102,27 +101,46 @@ test('a header that is set on purpose is stored, also after the program has read
   await producer.send(next, 'c', { headers: first!.headers })
   const stored = (await headersIn(client)).map((headers) => headers['q-expires-at'])
   expect(stored).toEqual(['8000000000001', '8000000000001', undefined])
-  expect([first!.headers, warnings]).toEqual([{ ...own, ...meant }, []])
+  expect(first!.headers).toEqual({ ...own, ...meant })
+})
+
+test('the program is warned whenever only the value shows whether an expiry header is a copy', async () => {
+  const { client, producer } = await sceneWithJob(116_007)
+  const warnings = processWarnings()
+  const target = topic<string>('guessed')
+  await client.admin.createTopic(target, { partitions: 1 })
+  const [job] = await recordsOf(client, jobs)
+  const equal = { 'q-expires-at': job!.headers['q-expires-at']! }
+  await producer.send(target, 'the object itself', { headers: job!.headers })
+  await producer.send(target, 'replaced', { headers: equal, ttl: '1h' })
+  expect(warnings).toEqual([])
+  for (const headers of [equal, equal, { 'q-expires-at': '8000000000002' }])
+    await producer.send(target, 'by value', { headers })
+  expect(warnings).toEqual([
+    expect.stringMatching(/^the header q-expires-at of a record for guessed is left out.*`ttl`/),
+    expect.stringMatching(/^the header q-expires-at of a record for guessed is kept.*`ttl`/),
+  ])
 })
 
 test('a topic gets one warning when records are sent that expire before they are due', async () => {
   const { scene, client, producer } = await sceneWithJob(105_006)
-  const warnings = processWarnings()
+  const all = processWarnings()
+  const warnings = () => all.filter((text) => text.includes('before it is due'))
   const [past, late] = [topic<string>('expired-at-once'), topic<string>('expired-when-due')]
   for (const each of [past, late]) await client.admin.createTopic(each, { partitions: 1 })
   const headers = { 'q-expires-at': '1006' }
   await producer.send(past, 'replaced', { headers, ttl: '1s' })
-  expect(warnings).toEqual([])
+  expect(all).toEqual([])
   await producer.send(past, 'a', { headers })
   await producer.send(past, 'b', { headers })
   const [job] = await recordsOf(client, jobs)
   const soon = { 'q-expires-at': String(job!.timestamp.getTime() + 50_006) }
   await producer.send(late, 'in time', { headers: soon })
-  expect(warnings).toHaveLength(1)
+  expect(warnings()).toHaveLength(1)
   await producer.send(late, 'too late', { headers: soon, delay: '1m' })
   await scene.cluster.advance('2s')
   expect(await headersIn(client, past)).toEqual([])
-  expect(warnings).toEqual([
+  expect(warnings()).toEqual([
     expect.stringMatching(/^a record for expired-at-once expires before it is due.*1970.*`ttl`/),
     expect.stringContaining('expired-when-due'),
   ])
