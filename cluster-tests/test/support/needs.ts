@@ -52,6 +52,12 @@ export const runtimeCommands = {
   'Node 20.0': resolve(runtimes, '.bin/node'),
 }
 
+/** The oldest version of Node.js on which a node and the command must run. */
+export const oldestServerNode = resolve(
+  import.meta.dirname,
+  '../../../.cache/oldest-node/node_modules/.bin/node',
+)
+
 export const pgliteModules = resolve(import.meta.dirname, '../../../.cache/pglite/node_modules')
 
 const buildNats = 'Install Go, Python 3 and pip, then run .ci/install nats.'
@@ -115,6 +121,10 @@ const prerequisites = {
   frameworks: {
     isMet: () => existsSync(resolve(import.meta.dirname, '../../frameworks/node_modules/prisma')),
     advice: 'The ORMs and web frameworks are not installed. Run .ci/install frameworks.',
+  },
+  'oldest-node': {
+    isMet: () => existsSync(oldestServerNode),
+    advice: 'Node 24.0 is not installed. Run .ci/install runtimes.',
   },
   runtimes: {
     isMet: () => Object.values(runtimeCommands).every((command) => existsSync(command)),
