@@ -3,6 +3,7 @@
 import { fabricNamePattern, fabricNameRule, type WhoAnswer } from '@quorate/protocol/private'
 import { abortable } from './common/abort.ts'
 import { invalid, isGiven, shown } from './common/arguments.ts'
+import { warnOnce } from './common/warning.io.ts'
 import { nodeHost, nodeInboxToken } from './host/host.io.ts'
 import { type ClusterClues, meantCluster } from './meant-cluster.io.ts'
 import type { ByteNetwork } from './transport/byte-link.ts'
@@ -21,6 +22,20 @@ export function isFabricConnection(value: unknown): value is FabricConnection {
   return methods.every((name) => typeof Reflect.get(Object(value), name) === 'function')
 }
 
+interface NatsOptions {
+  readonly inboxPrefix?: string
+  readonly servers?: string | readonly string[]
+  readonly tls?: unknown
+}
+
+function warnOfIgnoredScheme({ servers = [], tls }: NatsOptions = {}): void {
+  if (tls !== undefined || ![servers].flat().some((url) => /^tls:/i.test(url))) return
+  const text =
+    'the NATS client ignores the scheme tls://, so it sends its login to any server that offers no TLS. ' +
+    'Create the NATS connection with the option `tls: {}`'
+  warnOnce(text, 'QUORATE_INVALID_ARGUMENT', text)
+}
+
 export class Fabric {
   readonly #bus = new NatsBus()
   readonly #network: FabricNetwork
@@ -33,7 +48,8 @@ export class Fabric {
       throw invalid(`connect: fabricName ${shown(name)} ${fabricNameRule}`)
     }
     // The NATS client keeps its options in a property that its types leave out.
-    const { options } = connection as { readonly options?: { readonly inboxPrefix?: string } }
+    const { options } = connection as { readonly options?: NatsOptions }
+    warnOfIgnoredScheme(options)
     this.#bus.attach(connection)
     this.#network = new FabricNetwork({
       bus: this.#bus,

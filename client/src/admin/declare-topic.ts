@@ -42,13 +42,14 @@ export async function declareTopic(
 async function update(
   core: ClientCore,
   found: TopicSummary,
-  { request, allowDataLoss }: TopicDeclaration,
+  { request, settings, allowDataLoss }: TopicDeclaration,
   options: CallSettings,
 ): Promise<TopicSummary> {
   const differing = collectTopicOptions(({ name }) =>
     name in found && request[name] !== found[name] ? request[name] : undefined,
   )
-  const changes = allowDataLoss ? differing : withoutDataLoss(found, differing)
+  const safe = withoutDataLoss(found, differing)
+  const changes = allowDataLoss ? differing : safe
   if (Object.keys(changes).length === 0) return found
   // The topic may have changed since it was read, so the cluster must compare again. A cluster supports `keepData` if
   // it reports `cleanupPolicy`, which has the same feature level.
@@ -57,7 +58,18 @@ async function update(
   const { segmentBytes, segmentMs } = request
   const segments = { ...(segmentBytes && { segmentBytes }), ...(segmentMs && { segmentMs }) }
   const body = { ...changes, ...segments, ...(keepData && { keepData }) }
-  return adminCall(core, { verb: 'alter', topic: found.topic, body, repeatable: true }, options)
+  const call = { verb: 'alter', topic: found.topic, body, repeatable: true } as const
+  const altered = await adminCall(core, call, options)
+  const lossy = collectTopicOptions(({ name }) => (name in safe ? undefined : changes[name]))
+  const text = differenceText(found, lossy, settings)
+  if (text !== undefined) {
+    core.environment.warn?.(
+      'QUORATE_TOPIC_EXISTS',
+      `declareTopic found that ${text}, and has made that change, which can delete data. ` +
+        "Remove allowDataLoss now, or every start will undo an operator's setting",
+    )
+  }
+  return altered
 }
 
 function warnOfDifferences(

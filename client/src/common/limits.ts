@@ -87,6 +87,8 @@ export interface ClientLimits {
    * QUORATE_OVERLOADED.
    */
   readonly waitingSends: number
+  /** A producer warns once when the sends that wait for buffer space hold this many bytes, including their overhead. */
+  readonly waitingWarningBytes: number
   /** How long a node may hold a fetch open while there are no new records. */
   readonly fetchWaitMs: number
   /** The number of bytes that one fetch asks for. A node always returns at least one batch, however large. */
@@ -130,6 +132,7 @@ export const defaultLimits: ClientLimits = {
   recordOverheadBytes: 256,
   gatherMs: 1_000,
   waitingSends: 1_000_000,
+  waitingWarningBytes: 128 * 1024 * 1024,
   fetchWaitMs: 5_000,
   fetchBytes: 512 * 1024,
   listTopicsMs: 1_000,

@@ -1,7 +1,9 @@
 // Wraps a stream over a fabric as a Node.js duplex stream, so that it is written, closed and upgraded to TLS by the
 // same code as a TCP socket.
 import { Duplex } from 'node:stream'
+import { rootCertificates } from 'node:tls'
 import type { FabricStream } from '@quorate/protocol/private'
+import { warnOnce } from '../common/warning.io.ts'
 import type { ByteLinkHandlers } from './byte-link.ts'
 import { TlsFailure, type TlsSettings } from './handshake.ts'
 import { SocketLink } from './network.io.ts'
@@ -29,8 +31,20 @@ export class FabricLink extends SocketLink {
         "the node's certificate is from an unknown authority: over a fabric, give the cluster's authority in tls.ca or in the credentials file, or set tls.servername",
       )
     }
+    if (settings !== 'unverified' && settings.servername === undefined) warnIfPublic(settings.ca!)
     super.secure(settings, secured)
   }
+}
+
+/** Warns if one of the authorities is among the public ones that Node.js knows. */
+function warnIfPublic(ca: readonly string[]): void {
+  const bare = (pem: string): string => pem.replace(/\s/g, '')
+  const trusted = bare(ca.join(''))
+  if (!rootCertificates.some((root) => trusted.includes(bare(root)))) return
+  const text =
+    'over a fabric, a public authority lets a stranger answer under a name of their own, and receive the login. ' +
+    'Set tls.servername to a name that all nodes have'
+  warnOnce(text, 'QUORATE_INVALID_ARGUMENT', text)
 }
 
 /**

@@ -51,12 +51,18 @@ test('a change that can delete data needs allowDataLoss, and the other changes a
     const before = await admin.createTopic(name, { partitions: 1, [option]: from })
     const settings = { [option]: to, maxBacklog: 5 }
     expect(await admin.declareTopic(name, settings)).toEqual({ ...before, maxBacklog: 5 })
-    expect(warningsOf(c)[index]).toMatch(RegExp(`${name} has ${option} '${from}'.*allowDataLoss`))
-    await admin.declareTopic(name, { ...settings, allowDataLoss: true })
+    expect(warningsOf(c)[2 * index]).toMatch(
+      RegExp(`${name} has ${option} '${from}'.*allowDataLoss`),
+    )
+    // Only the first of these calls changes the topic, and it says so.
+    for (const _ of [1, 2]) await admin.declareTopic(name, { ...settings, allowDataLoss: true })
+    expect(warningsOf(c).at(-1)).toMatch(
+      RegExp(`${name} has ${option} '${from}'.*has made that change`),
+    )
     // This call fails unless the topic has these settings.
     await admin.createTopic(name, { ...settings, ifNotExists: true })
   }
-  expect(warningsOf(c)).toHaveLength(cases.length)
+  expect(warningsOf(c)).toHaveLength(2 * cases.length)
 })
 
 test('versions that start together, even in a failover, leave the longest retention', async () => {

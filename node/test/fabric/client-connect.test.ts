@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Duplex } from 'node:stream'
-import { createSecureContext, TLSSocket } from 'node:tls'
+import { createSecureContext, rootCertificates, TLSSocket } from 'node:tls'
 import type { NatsConnection } from '@nats-io/transport-node'
 import { newAuthority, newNodeCertificate } from '@quorate/cli/common/authority'
 import { connect, type FabricConnection, topic } from '@quorate/client'
@@ -17,6 +17,7 @@ import {
   type WhoAnswer,
 } from '@quorate/protocol/private'
 import { expect, expectTypeOf, onTestFinished, test, vi } from 'vitest'
+import { processWarnings } from '../consuming/support/scene.ts'
 import { FakeConnection, FakeNats } from './fake-nats.ts'
 
 const authority = await newAuthority('c1')
@@ -90,6 +91,36 @@ async function expectRefusal(
   expect((error as Error).message).toMatch(text)
   expect(connection.inUse).toEqual([])
 }
+
+test('a NATS connection that names tls:// without requiring TLS causes a warning', async () => {
+  const warnings = processWarnings()
+  const connectWith = async (options: object) => {
+    const [nats, connection] = fabric()
+    Object.assign(connection.options, options)
+    node(nats)
+    await (await connect(connection)).close()
+  }
+  await connectWith({ servers: ['nats://nats.example'] })
+  await connectWith({ servers: ['tls://nats.example'], tls: {} })
+  expect(warnings).toEqual([])
+  await connectWith({ servers: ['tls://nats.example'] })
+  expect(warnings).toEqual([expect.stringContaining('the option `tls: {}`')])
+})
+
+test('trusting a public authority without a server name causes a warning', async () => {
+  const warnings = processWarnings()
+  const connectWith = async (tls: { ca: string; servername?: string }) => {
+    const [nats, connection] = fabric()
+    node(nats, { hasTls: true })
+    await (await connect(connection, { ...login, tls })).close()
+  }
+  const withPublic = `${ca}\n${rootCertificates[0]}\n`
+  await connectWith({ ca })
+  await connectWith({ ca: withPublic, servername: 'n1' })
+  expect(warnings).toEqual([])
+  await connectWith({ ca: withPublic })
+  expect(warnings).toEqual([expect.stringContaining('Set tls.servername')])
+})
 
 test('a connection of the official client has the right type', () => {
   expectTypeOf<NatsConnection>().toExtend<FabricConnection>()

@@ -40,6 +40,8 @@ export class WaitingSends {
   readonly #entries = new Queue<Entry>()
   /** The timer for the deadline of the first waiting send. */
   readonly #alarm: Alarm
+  /** The total size of the waiting records. */
+  bytes = 0
 
   /** `late` is called with the sends that have waited for `timeoutMs`, which may be infinite. */
   constructor(host: Host, timeoutMs: number, late: (entries: readonly Entry[]) => void) {
@@ -59,17 +61,22 @@ export class WaitingSends {
 
   push(entry: Entry): void {
     this.#entries.push(entry)
+    this.bytes += entry.sizeBytes
     if (this.#timeoutMs === Number.POSITIVE_INFINITY) return
     entry.deadlineMs = this.#host.monotonicMs() + this.#timeoutMs
     this.#alarm.at(this.first!.deadlineMs)
   }
 
   take(): Entry | undefined {
-    return this.#entries.take()
+    const entry = this.#entries.take()
+    this.bytes -= entry?.sizeBytes ?? 0
+    return entry
   }
 
   remove(entry: Entry): void {
+    const before = this.length
     this.#entries.filter((each) => each !== entry)
+    if (this.length < before) this.bytes -= entry.sizeBytes
   }
 
   /** Removes and returns all waiting sends. */
@@ -77,6 +84,7 @@ export class WaitingSends {
     this.#alarm.clear()
     const all = [...this.#entries]
     this.#entries.filter(() => false)
+    this.bytes = 0
     return all
   }
 

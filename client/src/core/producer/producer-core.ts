@@ -53,6 +53,7 @@ export class ProducerCore {
   #closed: QuorateError | undefined
   #ended = false
   readonly #gone: () => void
+  #hasWarnedOfWaiting = false
 
   /** `gone` is called once, when the producer has ended. */
   constructor(parts: TransactionParts, settings: ProducerSettings, gone: () => void) {
@@ -124,9 +125,24 @@ export class ProducerCore {
     group.unsettled += 1
     const calledMs = record.terms?.ttlMs === undefined ? 0 : host.monotonicMs()
     const entry: Entry = { record, sizeBytes, calledMs, deadlineMs: 0, state: 'waiting', group }
-    if (this.#waiting.length > 0 || !this.#space.fits(sizeBytes)) this.#waiting.push(entry)
+    if (this.#waiting.length > 0 || !this.#space.fits(sizeBytes)) this.#wait(entry)
     else this.#admit(entry)
     return entry
+  }
+
+  /** Queues a send that does not fit into the buffer. The queue has no byte limit, so a large one causes a warning. */
+  #wait(entry: Entry): void {
+    const { limits, warn } = this.#parts.environment
+    this.#waiting.push(entry)
+    const { length } = this.#waiting
+    const bytes = this.#waiting.bytes + length * limits.recordOverheadBytes
+    if (this.#hasWarnedOfWaiting || bytes < limits.waitingWarningBytes) return
+    this.#hasWarnedOfWaiting = true
+    warn?.(
+      'QUORATE_OVERLOADED',
+      `${length} sends are waiting for buffer space and hold ${Math.floor(bytes / 2 ** 20)} MiB, so this process ` +
+        'may run out of memory. Await your sends regularly, or set the option `bufferTimeout`',
+    )
   }
 
   /**
