@@ -1,10 +1,12 @@
 // `quorate schedule` lists the schedules of all topics, and pauses, resumes or runs one. It shows no values, so it needs
 // no right to read records.
 import type { Client } from '@quorate/client'
+import { QuorateError } from '@quorate/protocol'
 import { callOperation, shellWord, timerName } from '@quorate/protocol/private'
 import { checkText, checkTopic } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, targetFlags, withClient } from '../common/connection.ts'
+import { GuidedError } from '../common/errors.ts'
 import { printList, printResult } from '../common/output.ts'
 import { listSchedules, scheduleRow } from '../common/schedules.ts'
 import { printable } from '../common/text.ts'
@@ -69,16 +71,16 @@ async function runChange(
   checkText('the name', timer)
   timerName(timer)
   await checkTopic(topic)
+  const list = `quorate schedule ls ${shellWord(topic)}${targetFlags(options)}`
   const { found } = await withClient(options, ({ admin }) =>
     change === 'run'
-      ? fireSchedule(admin, topic, timer)
+      ? fireSchedule(admin, topic, timer, list)
       : callOperation(admin, { verb: `schedule-${change}`, topic, body: { timer } }),
   )
   const name = printable(timer)
   if (options.output !== 'table') printResult(options.output, { topic, timer, found })
   else if (found) process.stdout.write(`${changes[change].done} ${name} in ${topic}\n`)
   if (found) return
-  const list = `quorate schedule ls ${shellWord(topic)}${targetFlags(options)}`
   process.stderr.write(`${topic} has no schedule named ${name}\nnext: ${list}\n`)
   process.exitCode = 1
 }
@@ -88,8 +90,15 @@ async function fireSchedule(
   admin: Client['admin'],
   topic: string,
   timer: string,
+  listCommand: string,
 ): Promise<{ readonly found: boolean }> {
   const schedule = (await listSchedules(admin, { topic })).find((each) => each.timer === timer)
   if (schedule === undefined) return { found: false }
-  return callOperation(admin, { verb: 'fire', topic, body: { id: schedule.id } })
+  try {
+    return await callOperation(admin, { verb: 'fire', topic, body: { id: schedule.id } })
+  } catch (error) {
+    if (!(error instanceof QuorateError) || error.outcome !== 'unknown') throw error
+    const next = `the tick may have been written, so check the last tick before you repeat this: ${listCommand}`
+    throw new GuidedError(error, { next })
+  }
 }
