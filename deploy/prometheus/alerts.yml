@@ -42,7 +42,8 @@ groups:
           summary: 'Partitions without a leader: {{ $value }}.'
           description: >-
             These partitions cannot be written or read. Run `quorate cluster status`, and start the nodes that are
-            down. `quorate topic describe TOPIC` shows which partitions of a topic are affected.
+            down. `quorate topic describe TOPIC` shows which partitions of a topic are affected. They report no lag
+            and no dead letters, so alerts about groups may clear until they have a leader again.
 
       - alert: QuorateUnderReplicatedPartitions
         expr: sum by (job, namespace) (quorate_under_replicated_partitions) > 0
