@@ -1,6 +1,7 @@
 // Examines a directory before a backup is written to it. It refuses a directory that is not this cluster's backup
 // directory, and finds the data files that earlier backups and interrupted runs have stored. It changes nothing.
 
+import { isLockName } from '@quorate/node/storage/folder/layout'
 import type { ShardId } from '@quorate/node/storage/log/log-entry'
 import type { LogMark } from '@quorate/node/storage/log/log-view'
 import { QuorateError } from '@quorate/protocol'
@@ -11,7 +12,6 @@ import {
   DamagedFileError,
   dataName,
   dataPath,
-  isLockName,
   isSha256,
   manifestsName,
   reading,

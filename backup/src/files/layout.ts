@@ -35,10 +35,6 @@ export function isSha256(name: string): boolean {
   return /^[0-9a-f]{64}$/.test(name)
 }
 
-export function isLockName(name: string): boolean {
-  return /^lock-[0-9a-f]{16}$/.test(name)
-}
-
 export function isBackupId(name: string): boolean {
   return /^\d{6,15}-\d{8}T\d{6}Z$/.test(name)
 }

@@ -15,6 +15,7 @@ import {
 import { dirname, join, resolve } from 'node:path'
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { readIdentitySync } from '@quorate/node/storage/folder/identity'
+import { isLockName } from '@quorate/node/storage/folder/layout'
 import { lockDataFolder } from '@quorate/node/storage/folder/lock.io'
 import { type ClusterPlan, membersOfPlan } from '@quorate/node/storage/folder/plan'
 import { formatNode } from '@quorate/node/storage/offline/format'
@@ -234,7 +235,7 @@ async function removeEphemeral(folder: string): Promise<void> {
  */
 function namesIn(folder: string): string[] {
   if (!existsSync(folder)) return []
-  return readdirSync(folder).filter((name) => !bystanders.has(name))
+  return readdirSync(folder).filter((name) => !bystanders.has(name) && !isLockName(name))
 }
 
 /**

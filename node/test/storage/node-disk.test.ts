@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process'
 import nodeFs, * as fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
@@ -11,7 +12,9 @@ import {
   acquireDataLock,
   type DataLock,
   type LockOptions,
+  lockDataFolder,
 } from '../../src/storage/folder/lock.io.ts'
+import { lockWithSocket } from '../../src/storage/folder/socket-lock.io.ts'
 import { chainText } from '../../src/storage/log/entry-format.ts'
 import { dumpStorage } from '../../src/storage/offline/dump.ts'
 import { formatNode } from '../../src/storage/offline/format.ts'
@@ -214,6 +217,34 @@ describe.each<[string, LockOptions]>([
     const [error, lock] = await acquire()
     expect(error).toBeUndefined()
     await call((done) => lock!.release(() => done()))
+  })
+})
+
+describe.runIf(process.platform === 'linux')('the data lock between containers', () => {
+  // The path is too long for a socket address.
+  const newFolder = (): string => fs.mkdtempSync(join(root, 'volume'.repeat(20)))
+
+  test('refuses a directory that another container holds, and leaves its pid file alone', async () => {
+    const folder = newFolder()
+    // The abstract socket of another container is invisible, and its process can have the same pid.
+    const other = await lockWithSocket(folder, 0o666)
+    fs.writeFileSync(`${folder}/pid`, `${process.pid}\n`)
+    await expect(lockDataFolder(folder)).rejects.toThrow(/, pid \d+ in another container/)
+    expect(fs.readdirSync(folder).sort()).toEqual([other!.name, 'pid'])
+    other!.release()
+    const lock = await lockDataFolder(folder)
+    expect(await lockWithSocket(folder, 0o666)).toBeUndefined()
+    lock.release()
+    expect(fs.readdirSync(folder)).toEqual([])
+  })
+
+  test('removes the socket of a process that was killed', async () => {
+    const folder = newFolder()
+    const program = `require('net').createServer().listen('lock-0123456789abcdef', () => process.kill(process.pid, 9))`
+    spawnSync(process.execPath, ['-e', program], { cwd: folder })
+    expect(fs.readdirSync(folder)).toHaveLength(1)
+    ;(await lockDataFolder(folder)).release()
+    expect(fs.readdirSync(folder)).toEqual([])
   })
 })
 

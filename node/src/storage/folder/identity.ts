@@ -17,6 +17,7 @@ import {
   replaceFileSync,
   writeNewFileSync,
 } from './checked-text.ts'
+import { isLockName } from './layout.ts'
 import { type PublicPlan, parsePublicFields, publicPlanOf } from './plan.ts'
 
 export interface Identity {
@@ -86,7 +87,7 @@ export function recoverIdentitySync(
   folder: string,
   mode: 'read' | 'write',
 ): FoundIdentity {
-  const names = disk.listSync(folder).filter((name) => !bystanders.has(name))
+  const names = disk.listSync(folder).filter((name) => !bystanders.has(name) && !isLockName(name))
   if (names.length === 0) throw new QuorateError('QUORATE_DATA_NOT_FORMATTED', folder)
   const paths = identityPaths(folder)
   const bytes = paths.map((path) => readCheckedFileSync(disk, path))

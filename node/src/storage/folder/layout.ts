@@ -78,6 +78,11 @@ export function certificatePath(folder: string): string {
   return `${folder}/tls.pem`
 }
 
+/** Returns true for the socket by which a process locks a data directory or a backup directory. */
+export function isLockName(name: string): boolean {
+  return /^lock-[0-9a-f]{16}$/.test(name)
+}
+
 export type ReplicaIdentity = Parameters<typeof replicaName>[0]
 
 /** Returns true if both have the same `replicaName`. It builds no strings, so it suits a search among all replicas. */

@@ -1,16 +1,27 @@
 // The exclusive lock on a data directory, which is taken before the first read and held until exit.
-// The lock is a listening Unix socket, so it is released when its process dies. On Linux it is an
-// abstract socket, named after the directory's device and inode. That works only within one network
-// namespace, so it does not protect a volume that containers share. On other systems the lock is a
-// socket file. If that file refuses connections, its process has died, and another process may
-// replace it.
+// The lock is a listening Unix socket, so it is released when its process dies.
+//
+// On Linux it has two parts. An abstract socket, named after the directory's device and inode, needs
+// no write access and is the one that earlier versions check, but it reaches only one network
+// namespace. A socket in the directory (socket-lock.io.ts) also keeps other containers out. On other
+// systems the lock is the socket file `lock`. If that file refuses connections, its process has died,
+// and another process may replace it.
 import * as fs from 'node:fs'
 import * as net from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname } from 'node:path'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
+import {
+  answers,
+  isSocketLocked,
+  lockWithSocket,
+  type SocketLock,
+  socketAddressMax,
+} from './socket-lock.io.ts'
 
 export interface DataLock {
+  /** Resolves with true if another process has taken the lock, which one on another machine can do. */
+  isTakenOver(): Promise<boolean>
   /** Releases the lock and deletes the pid file. */
   release(done: () => void): void
 }
@@ -29,8 +40,6 @@ export interface LockOptions {
  * be longer, the socket goes into the temporary directory.
  */
 const socketPathMax = 100
-/** The maximum length of a socket address, in bytes, that works on every platform. */
-const socketAddressMax = 103
 /** How long to wait before checking that no other process has replaced the socket file. */
 const settleMs = 50
 
@@ -101,8 +110,30 @@ function lockAbstract(folder: string, address: string, done: LockDone): void {
   listen(address, (error, server) => {
     if (error?.code === 'EADDRINUSE') done(inUse(folder), undefined)
     else if (error !== undefined) done(failed(folder, error), undefined)
-    else done(undefined, lockOf(folder, server))
+    else {
+      lockAgainstContainers(folder).then(
+        (shared) => done(undefined, lockOf(folder, server, { shared })),
+        (refusal: QuorateError) => server.close(() => done(refusal, undefined)),
+      )
+    }
   })
+}
+
+/**
+ * Takes the part of the lock that other containers see, or throws QUORATE_DATA_IN_USE. If the directory takes no new
+ * file, for example because the volume is read-only, it only checks that nobody else holds the lock.
+ */
+async function lockAgainstContainers(folder: string): Promise<SocketLock | undefined> {
+  try {
+    // Another container may run as another user. The directory's own mode decides who can reach the socket.
+    const lock = await lockWithSocket(folder, 0o666)
+    if (lock !== undefined) return lock
+  } catch {
+    if (!(await isSocketLocked(folder).catch(() => false))) return undefined
+  }
+  const pid = readPid(folder)
+  const holder = `${pid === undefined ? '' : `, pid ${pid}`} in another container or network namespace`
+  throw new QuorateError('QUORATE_DATA_IN_USE', `${folder}${holder}`)
 }
 
 /**
@@ -119,7 +150,7 @@ function lockFile(folder: string, path: string, done: LockDone): void {
       done(failed(folder, error), undefined)
       return
     }
-    isHeld(path, (held) => {
+    void answers(path).then((held) => {
       if (held) {
         server.close(() => done(inUse(folder), undefined))
         return
@@ -149,7 +180,7 @@ function confirm(folder: string, path: string, server: net.Server, done: LockDon
       // Another process has removed the socket file, so this one has lost the lock.
     }
     if (now === ino) {
-      done(undefined, lockOf(folder, server, path))
+      done(undefined, lockOf(folder, server, { path }))
       return
     }
     server.close(() => done(inUse(folder), undefined))
@@ -172,21 +203,17 @@ function listen(
   })
 }
 
-function isHeld(path: string, done: (held: boolean) => void): void {
-  const socket = net.connect({ path })
-  socket.once('connect', () => {
-    socket.destroy()
-    done(true)
-  })
-  // EAGAIN means that the lock's holder is alive but not accepting connections, for example because it is frozen.
-  socket.once('error', (error: NodeJS.ErrnoException) => done(error.code === 'EAGAIN'))
-}
-
-function lockOf(folder: string, server: net.Server, path?: string): DataLock {
+function lockOf(
+  folder: string,
+  server: net.Server,
+  { path, shared }: { readonly path?: string; readonly shared?: SocketLock | undefined },
+): DataLock {
   return {
+    isTakenOver: async () => shared?.isTakenOver() ?? false,
     release(done) {
       if (readPid(folder) === process.pid) fs.rmSync(pidPath(folder), { force: true })
       if (path !== undefined) fs.rmSync(path, { force: true })
+      shared?.release()
       server.close(() => done())
     },
   }
@@ -219,27 +246,25 @@ function failed(folder: string, cause: unknown): QuorateError {
 export function lockDataFolder(
   folder: string,
   options: LockOptions = {},
-): Promise<{ release(): void }> {
+): Promise<{ isTakenOver(): Promise<boolean>; release(): void }> {
   return new Promise((resolve, reject) => {
     const done: LockDone = (error, lock) => {
       if (lock === undefined) reject(error)
       // There is no need to wait: the socket closes immediately, and only the callback comes later.
-      else resolve({ release: () => lock.release(() => {}) })
+      else resolve({ ...lock, release: () => lock.release(() => {}) })
     }
     acquireDataLock(folder, done, options)
   })
 }
 
-/** Returns the pid of the process that holds the lock, or undefined if none does. */
-export function dataFolderHolder(folder: string): Promise<number | undefined> {
-  return new Promise((resolve) => {
-    const found = fs.statSync(folder, { bigint: true, throwIfNoEntry: false })
-    if (found === undefined) {
-      resolve(undefined)
-      return
-    }
-    const name = `quorate-data-${found.dev}-${found.ino}`
-    const path = process.platform === 'linux' ? `\0${name}` : socketPath(folder, name)
-    isHeld(path, (held) => resolve(held ? readPid(folder) : undefined))
-  })
+/**
+ * Returns the pid of the process that holds the lock, or undefined if none does. It ignores a holder in another network
+ * namespace, because the pid of another container would name a different process here.
+ */
+export async function dataFolderHolder(folder: string): Promise<number | undefined> {
+  const found = fs.statSync(folder, { bigint: true, throwIfNoEntry: false })
+  if (found === undefined) return undefined
+  const name = `quorate-data-${found.dev}-${found.ino}`
+  const path = process.platform === 'linux' ? `\0${name}` : socketPath(folder, name)
+  return (await answers(path)) ? readPid(folder) : undefined
 }
