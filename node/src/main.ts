@@ -12,6 +12,7 @@ import { passwordIterations } from './access/verifiers.ts'
 import { CertificateFiles } from './assembly/certificate.io.ts'
 import { addressesOf, checkStrict, type ServerConfig } from './assembly/config.ts'
 import { useFastCrc } from './assembly/fast-crc.io.ts'
+import { type RecalledStart, recallLastStart } from './assembly/last-start.io.ts'
 import { memoryLimits } from './assembly/memory-limits.io.ts'
 import { BrokerNode } from './assembly/node.ts'
 import type { NodeEnvironment, NodeOptions } from './assembly/node-environment.ts'
@@ -33,7 +34,7 @@ import { processUsage } from './observe/process-usage.io.ts'
 import { inflater } from './partition/leader/inflater.io.ts'
 import { createNodeDisk } from './storage/disk/disk.io.ts'
 import { type Identity, readIdentitySync } from './storage/folder/identity.ts'
-import { lockDataFolder } from './storage/folder/lock.io.ts'
+import { type DataLock, lockDataFolder } from './storage/folder/lock.io.ts'
 import { planNode } from './storage/folder/plan.ts'
 import { formatAddress, parseAddress } from './text/address.ts'
 
@@ -62,7 +63,7 @@ function randomOfNode(): Random {
 
 /** Runs a node. Resolves with the exit code once it has stopped, and rejects if it cannot start. */
 export async function runServer(
-  config: ServerConfig,
+  given: ServerConfig,
   network: Network = networkOfNode(),
 ): Promise<number> {
   // Node.js would write its compile cache only on a clean exit, and V8 rejects code that was saved under other flags.
@@ -70,23 +71,26 @@ export async function runServer(
   const memory = { meter: new ProcessMemoryMeter(), shares: memoryShares(memoryLimits()) }
   setV8Flags(memory.meter, memory.shares.processBytes)
   useFastCrc()
-  const lock = await lockDataFolder(config.data)
+  const lock = await lockDataFolder(given.data)
   let connections: FabricConnections | undefined
   try {
-    const identity = readIdentitySync(createNodeDisk(), config.data)
+    const identity = readIdentitySync(createNodeDisk(), given.data)
     const base = { node: identity.nodeId }
-    const log = pinoLog({ base, level: config.logLevel })
-    const auditLog = ['info', 'silent'].includes(config.logLevel) ? log : pinoLog({ base })
+    const log = pinoLog({ base, level: given.logLevel })
+    const auditLog = ['info', 'silent'].includes(given.logLevel) ? log : pinoLog({ base })
+    const start = await recallLastStart(createNodeDisk(), given, log)
+    const { config } = start
     const tls = await openTls(config, identity, log)
     connections = await connectToFabric(config, identity, log)
     const fabric = connections && fabricOptions(config, connections)
     return await new Promise<number>((resolve, reject) => {
-      const process_ = new ServerProcess(config, { log, auditLog }, tls, memory, resolve)
-      process_.start({ network, ...(fabric && { fabric }) }, reject)
+      const process_ = new ServerProcess(start, { log, auditLog }, tls, memory, resolve)
+      process_.start({ network, ...(fabric && { fabric }) }, identity.formatVersion, reject)
+      process_.watchLock(lock)
     })
   } finally {
     await connections?.close()
-    rmSync(join(config.data, 'pid'), { force: true })
+    rmSync(join(given.data, 'pid'), { force: true })
     lock.release()
   }
 }
@@ -139,8 +143,12 @@ interface ProcessMemory {
   readonly shares: MemoryShares
 }
 
+/** How often a node checks that no other process has taken the lock of its data directory. */
+const lockCheckMs = 1000
+
 class ServerProcess {
   readonly #config: ServerConfig
+  readonly #remember: RecalledStart['remember']
   readonly #log: EventLog
   readonly #auditLog: EventLog
   readonly #tls: NodeTls
@@ -152,13 +160,14 @@ class ServerProcess {
   #stopping = false
 
   constructor(
-    config: ServerConfig,
+    { config, remember }: RecalledStart,
     logs: { readonly log: EventLog; readonly auditLog: EventLog },
     tls: NodeTls,
     memory: ProcessMemory,
     exit: (code: number) => void,
   ) {
     this.#config = config
+    this.#remember = remember
     this.#log = logs.log
     this.#auditLog = logs.auditLog
     this.#tls = tls
@@ -168,6 +177,7 @@ class ServerProcess {
 
   start(
     networks: Pick<NodeEnvironment, 'network' | 'fabric'>,
+    featureLevel: number,
     failed: (error: unknown) => void,
   ): void {
     const environment: NodeEnvironment = {
@@ -180,6 +190,7 @@ class ServerProcess {
       certificate: this.#tls.certificate,
       inflater,
       tuneForReplicas,
+      levelRaised: this.#remember,
       hashPassword: (password, salt, done) =>
         pbkdf2(
           password,
@@ -210,9 +221,19 @@ class ServerProcess {
     if (process.connected) process.on('disconnect', () => this.#signalled('disconnect'))
     this.#openHttp((error) => {
       if (error === undefined)
-        this.#startNode(environment, (reason) => this.#refuse(reason, failed))
+        this.#startNode(environment, featureLevel, (reason) => this.#refuse(reason, failed))
       else failed(error)
     })
+  }
+
+  /** Ends the process if another one takes the data directory, because two writers would destroy its files. */
+  watchLock(lock: Pick<DataLock, 'isTakenOver'>): void {
+    const check = async (): Promise<void> => {
+      if (!(await lock.isTakenOver())) return this.watchLock(lock)
+      const reason = `another process has taken the lock of ${this.#config.data}; check whether another machine has mounted the same volume`
+      this.#crash(reason, 'QUORATE_DATA_IN_USE')
+    }
+    setTimeout(() => void check(), lockCheckMs).unref()
   }
 
   /** Reports that the node cannot start. The HTTP door is closed first, or it would keep the process alive. */
@@ -265,7 +286,11 @@ class ServerProcess {
     return pages && { ...pages, varz: () => ({ ...pages.varz(), ...this.#usage() }) }
   }
 
-  #startNode(environment: NodeEnvironment, failed: (error: unknown) => void): void {
+  #startNode(
+    environment: NodeEnvironment,
+    featureLevel: number,
+    failed: (error: unknown) => void,
+  ): void {
     const config = this.#config
     try {
       BrokerNode.start(environment, this.#nodeOptions(), (error, node) => {
@@ -276,6 +301,7 @@ class ServerProcess {
         this.#node = node
         registerProcessMetrics(node.metrics, watchEventLoop())
         writeFileSync(join(config.data, 'pid'), `${process.pid}\n`)
+        this.#remember(featureLevel)
         this.#log.info('node.started', {
           address: node.address,
           kafka: node.kafkaAddress,

@@ -37,13 +37,18 @@ describe('options of server start', () => {
       electionTimeoutMinMs: 600,
       electionTimeoutMaxMs: 900,
       isElectionTimeoutFixed: false,
+      isHttpGiven: false,
       scrubBytesPerSecond: 4_194_304,
       scrubCycleMs: 86_400_000,
       diskReserveBytes: 268_435_456,
       degradeLagMs: 60_000,
     })
     const stated = Object.fromEntries(optionTable.map((row) => [row.name, row.default]))
-    expect(stated).toMatchObject({ http: '127.0.0.1:8222', heartbeatMs: '100', logLevel: 'info' })
+    expect(stated).toMatchObject({
+      http: expect.stringMatching(/ 127\.0\.0\.1:8222$/),
+      heartbeatMs: '100',
+      logLevel: 'info',
+    })
     expect(stated).toMatchObject({ electionTimeoutMinMs: '600', electionTimeoutMaxMs: '900' })
   })
 

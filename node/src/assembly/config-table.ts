@@ -36,7 +36,8 @@ export const optionTable: readonly OptionRow[] = [
     flag: '--listen HOST:PORT',
     variable: 'QUORATE_LISTEN',
     unit: 'address',
-    default: "this node's address in the cluster plan; with --fabric, no port is opened",
+    default:
+      "that of the last start, or else this node's address in the cluster plan; with --fabric, no port is opened",
     range: 'port 0 to 65535, 0 picks a free one',
     relation: 'any host other than loopback needs a certificate or --insecure',
     about: 'address on which this node accepts clients and other nodes',
@@ -46,7 +47,8 @@ export const optionTable: readonly OptionRow[] = [
     flag: '--advertise HOST:PORT',
     variable: 'QUORATE_ADVERTISE',
     unit: 'address',
-    default: 'the address of --listen, or else the one in the cluster plan',
+    default:
+      'the address of --listen, or else that of the last start or the one in the cluster plan',
     range: 'port 1 to 65535',
     relation: 'must be given when --listen names all interfaces (0.0.0.0 or [::])',
     about: 'address that clients and other nodes should use to reach this node',
@@ -56,7 +58,7 @@ export const optionTable: readonly OptionRow[] = [
     flag: '--http HOST:PORT',
     variable: 'QUORATE_HTTP',
     unit: 'address',
-    default: '127.0.0.1:8222',
+    default: 'that of the last start, or else 127.0.0.1:8222',
     range: 'port 0 to 65535, 0 picks a free one; off disables HTTP',
     relation: 'any host other than loopback needs a certificate or --insecure',
     about: 'address that serves the console, the HTTP API, health checks and metrics',
@@ -97,10 +99,10 @@ export const optionTable: readonly OptionRow[] = [
     flag: '--zone NAME',
     variable: 'QUORATE_ZONE',
     unit: 'name',
-    default: "this node's zone in the cluster plan, or else none",
+    default: "that of the last start, or else this node's zone in the cluster plan, if it has one",
     range: zoneRule,
     relation:
-      'give it at every start; existing partitions move only with quorate cluster rebalance',
+      'the value - forgets the zone of the last start; existing partitions move only with quorate cluster rebalance',
     about:
       'rack, site or availability zone of this node; the replicas of a partition are placed in different zones',
   },

@@ -32,7 +32,12 @@ export type ServerConfig = Omit<Options, 'peer'> & {
   readonly peers: ReadonlyMap<string, string>
   /** True if an election timeout was given. This node then never starts an election early against a silent leader. */
   readonly isElectionTimeoutFixed: boolean
+  /** True if `http` was given, and is not just the default. */
+  readonly isHttpGiven: boolean
 }
+
+/** The value of `--zone` that makes a node forget the zone of its last start. No zone can have this name. */
+export const noZone = '-'
 
 /** A range of IP addresses, in the terms of `BlockList.addSubnet`. A single address has a prefix of full length. */
 export interface AddressRange {
@@ -100,7 +105,9 @@ const parsers = {
   kafkaListen: optional((given) => address(refuseListenerName(given))),
   kafkaAdvertise: optional((given) => advertised(refuseListenerName(given))),
   peer: withDefault(peersOf, []),
-  zone: optional(checked(s.matching(zonePattern, 'a valid name'))),
+  zone: optional((given) =>
+    given === noZone ? noZone : checked(s.matching(zonePattern, 'a valid name'))(given),
+  ),
   autoCreateTopics: withDefault(toggle, false),
   insecure: withDefault(toggle, false),
   tlsCert: optional(filePath),
@@ -159,7 +166,8 @@ export function parseServerConfig(input: ConfigInput): ServerConfig {
   const { peer, ...rest } = parseOptions(given)
   const isElectionTimeoutFixed =
     given['electionTimeoutMinMs'] !== undefined || given['electionTimeoutMaxMs'] !== undefined
-  const config: ServerConfig = { ...rest, peers: peer, isElectionTimeoutFixed }
+  const isHttpGiven = given['http'] !== undefined
+  const config: ServerConfig = { ...rest, peers: peer, isElectionTimeoutFixed, isHttpGiven }
   checkRelations(config)
   checkKafkaAddresses(config)
   if (config.http !== undefined) checkKafkaPort(config, 'HTTP', config.http)
@@ -285,7 +293,7 @@ function fabricUrls(given: unknown): readonly string[] {
   return repeated(given)
 }
 
-function isWildcard(host: string): boolean {
+export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || host === '::'
 }
 

@@ -42,6 +42,8 @@ export interface NodeEnvironment {
   readonly inflater?: Inflater
   /** Sets the V8 flags that suit a node with `count` replicas. The node calls it before it starts new replicas. */
   readonly tuneForReplicas?: (count: number) => void
+  /** Called when the data directory has been marked with a higher feature level. */
+  readonly levelRaised?: (featureLevel: number) => void
   readonly log: EventLog
   /** The log for audit events, which are written at every log level but `silent`. The default is `log`. */
   readonly auditLog?: EventLog

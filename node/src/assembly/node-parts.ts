@@ -336,7 +336,10 @@ export class NodeParts {
       save: (level, done) =>
         this.access.prepareFor(level, (error) => {
           const saved: typeof done = (failure) => {
-            if (failure === undefined) this.storage.raiseLevel(level)
+            if (failure === undefined) {
+              this.storage.raiseLevel(level)
+              this.environment.levelRaised?.(level)
+            }
             done(failure)
           }
           if (error !== undefined) done(error)

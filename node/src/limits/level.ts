@@ -56,6 +56,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   Cursor entries have the change `sparse`, after which a cursor's rows list the offsets that lie far apart.
  *   A log-start entry may have `thinTo`.
  *   An index block marks a run that has holes.
+ *   A data directory has the file `last-start`.
  *   Nodes exchange the items `nodeHeartbeat` and `nodeHeartbeatReply`, which let idle shards rest. A follower's
  *   replies may have the flag `replaying`.
  *
