@@ -6,6 +6,8 @@ const rare: ReadonlySet<ProbeName> = new Set<ProbeName>([
   // Nobody asks for metrics under the faults of a plan: node/test/node/background.test.ts does.
   'background.metrics',
   'client.redirected',
+  'compaction.yielded-to-group',
+  'delivery.among-survivors',
   'held.ended-while-copied',
   // Only plans with small tables fill them: test/full/small-tables.test.ts has them.
   ...probeNames.filter((name) => name.startsWith('limit.')),

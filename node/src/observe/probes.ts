@@ -30,6 +30,8 @@ export const nodeProbes = {
     'delivery.key-shortened':
       'records of a failing key leave a full window to make room for others',
     'delivery.window-full': 'a window has no room for the next record',
+    'delivery.among-survivors': 'a native group reads the survivors of compaction',
+    'compaction.yielded-to-group': 'a pass ends because a group has started among the survivors',
     'held.carried': 'held batches are rewritten, so that the start of the log can be deleted',
     'held.ended-while-copied':
       'a held batch is cancelled, replaced or dropped after it was read for copying',

@@ -5,6 +5,7 @@ import { limits } from '../limits/limits.ts'
 import type { EntryRun } from '../replication/entry-run.ts'
 import { encodeLogStart } from '../replication/log-start.ts'
 import { EntryType } from '../storage/log/log-entry.ts'
+import type { DeliveryService } from './delivery/delivery-service.ts'
 import type { LeaderContext, LeaderService } from './leader/leader-service.ts'
 import { findPosition } from './leader/positions.ts'
 import type { BatchAdmission } from './machine/admission.ts'
@@ -15,10 +16,12 @@ import type { PositionService } from './position-service.ts'
 export class FloorService implements LeaderService {
   readonly #leadership: LeaderContext
   readonly #positions: PositionService
+  readonly #delivery: DeliveryService
   /** The unanswered requests, each with the floor that it waits for. */
   readonly #waiting = new Map<DeleteRecordsCommand, number>()
 
-  constructor(leadership: LeaderContext, positions: PositionService) {
+  constructor(leadership: LeaderContext, positions: PositionService, delivery: DeliveryService) {
+    this.#delivery = delivery
     this.#leadership = leadership
     this.#positions = positions
   }
@@ -47,6 +50,7 @@ export class FloorService implements LeaderService {
     const wanted = Math.max(...this.#waiting.values())
     if (this.#leadership.handingOver) this.close()
     else if (wanted > admission.part(floor).offset) {
+      this.#delivery.releaseSurvivors(wanted, 'request', run, admission)
       const logStart = { ...this.#leadership.machine.logStart, floor: wanted }
       admission.appended(run.add(EntryType.logStart, encodeLogStart(logStart)))
     }

@@ -125,8 +125,8 @@ export class PartitionLeader implements LeaderContext {
     this.#writes = new WriteService(this, shared, event)
     this.#fetches = new FetchService(this)
     this.#positions = new PositionService(this)
-    this.#floor = new FloorService(this, this.#positions)
     this.delivery = new DeliveryService(this, shared, event)
+    this.#floor = new FloorService(this, this.#positions, this.delivery)
     this.held = new HeldService(this, shared.held, this.delivery.writer, event)
     const checks = new CheckService(this.held, shared.checks, event)
     const cut = new CutService(this, shared.pause.leaders, (done) => this.#positions.confirm(done))
@@ -134,6 +134,7 @@ export class PartitionLeader implements LeaderContext {
     this.compaction = new CompactionService(this, {
       node: shared.compaction,
       pins: shared.pins,
+      delivery: this.delivery,
       level: dependencies.level,
       event,
       whenCaughtUp: dependencies.whenCaughtUp,

@@ -172,20 +172,6 @@ test.each(['keep', 'expire'])(
   },
 )
 
-test('a native group cannot start among compacted records', () => {
-  const rig = new TableRig()
-  rig.write([['cold', '1']])
-  rig.churn(30)
-  expect(JSON.stringify(rig.group('join', 'late', { topic: 'table' }))).toContain(
-    'cannot start among the compacted records of table',
-  )
-  expect(rig.group('join', 'late', { topic: 'table', from: 'latest' }).error).toBeUndefined()
-  for (const to of ['earliest', { offsets: [{ partition: 0, offset: 0 }] }])
-    expect(JSON.stringify(rig.group('group-reset', 'late', { to }, 'table'))).toContain(
-      'cannot reset partition 0',
-    )
-})
-
 test('a Kafka group neither holds compaction back nor loses its position', () => {
   const rig = new TableRig(1, { unsettled: 'keep' })
   rig.churn(1)

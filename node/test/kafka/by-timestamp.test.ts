@@ -1,8 +1,6 @@
 // The option `byTimestamp` of the native operations, at a node.
-import { apiSubject, QuorateError, type Verb } from '@quorate/protocol'
-import { expect, test, vi } from 'vitest'
-import { logBegin } from '../../src/storage/log/chain.ts'
-import { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
+import { apiSubject, type Verb } from '@quorate/protocol'
+import { expect, test } from 'vitest'
 import { jsonBytes } from '../handlers/fake-node.ts'
 import { TimestampRig } from './timestamp-rig.ts'
 
@@ -38,21 +36,17 @@ test('every operation refuses the option below feature level 8', () => {
   for (const answer of answers) expect(answer).toMatch(/QUORATE_UNSUPPORTED.*byTimestamp/)
 })
 
-test('a group cannot start at a timestamp among compacted records, but it can after them', () => {
+test('a group can start at a timestamp among compacted records', () => {
   const rig = new TimestampRig({ cleanupPolicy: 'compact' })
   rig.write({ timestamps: [5000], keyOf: () => 'old' })
   for (let round = 0; round < 12; round += 1)
     rig.write({ timestamps: [round], valueBytes: 8000, keyOf: () => 'hot' })
   rig.cluster.pass(12_000)
   rig.write({ timestamps: [6000], keyOf: () => 'new' })
-  const join = (timeMs: number) =>
-    ask(rig, 'join', { topic: 't', from: { ...at, timeMs } }, undefined, 'g')
-  const read = vi.spyOn(ShardLogState.prototype, 'read')
-  read.mockImplementation((_from, _limit, done) =>
-    done(new QuorateError('QUORATE_OVERLOADED'), logBegin, []),
-  )
-  expect(join(5001)).toContain('QUORATE_OVERLOADED')
-  read.mockRestore()
-  expect(join(5000)).toContain('cannot start among the compacted records')
-  expect(JSON.parse(join(5001)).topics).toHaveLength(1)
+  const startOf = (group: string, timeMs: number) => {
+    ask(rig, 'join', { topic: 't', from: { ...at, timeMs } }, undefined, group)
+    return JSON.parse(ask(rig, 'group-describe', {}, undefined, group)).topics[0].partitions[0]
+      .offset
+  }
+  expect([startOf('among', 5000), startOf('after', 5001)]).toEqual([0, 13])
 })

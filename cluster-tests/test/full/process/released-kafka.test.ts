@@ -147,11 +147,12 @@ describe('the records of a Kafka producer', needs('git-history', 'kafka-clients'
         await readTopic(brokersOf(cluster), 'compacted'),
       )
       if (release.level < levelOf.groups) return
-      // A new group cannot start among compacted records. One that starts before them gets every tombstone.
-      await expect(released.call('drain', 'compacted')).rejects.toThrow(
-        'QUORATE_OFFSET_OUT_OF_RANGE',
+      expect(await released.call('drain', 'compacted')).toEqual(
+        expect.arrayContaining(survivors.map((value) => `${value}#1`)),
       )
       await using client = await cluster.connect()
+      await client.admin.deleteGroup('compacted')
+      // A group that starts before a pass gets every tombstone.
       const name = `tombstones-${release.commit}`
       await client.admin.createTopic(name, { partitions: 1, cleanupPolicy: 'compact' })
       await produce(name, 'a:a1\na:\nb:b1', '-K:', '-Z')

@@ -1,10 +1,11 @@
-// Refuses a new native group that wants to start among compacted records. Such a group reads only a partition's original
-// entries, so it would silently miss the records that exist only as compaction's copies.
+// Refuses a new native group that wants to start among compacted records, as long as the cluster is below feature level 8.
+// A leader of an earlier version reads only a partition's original entries for such a group, and would skip the survivors.
 
 import { type GroupStart, QuorateError } from '@quorate/protocol'
 import { s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import { type Task, waitFor } from '../../api/task.ts'
+import { sizeLevel } from '../../limits/level.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { LeaderContext } from '../../partition/leader/leader-service.ts'
 import { findPosition, type OffsetsAnswer } from '../../partition/leader/positions.ts'
@@ -61,7 +62,7 @@ export function* checkStart(
   topics: readonly TopicMetadata[],
 ): Task {
   const topicIds = topics.flatMap(({ id, config }) => (config.cleanupPolicy ? id : []))
-  if (from === 'latest' || topicIds.length === 0) return
+  if (from === 'latest' || topicIds.length === 0 || context.cluster.level.has(sizeLevel)) return
   const start = { topicIds, ...(from === 'earliest' ? { timeMs: 0 } : from) }
   const { answers, failures } = yield* callAll(context, compactedMethod, start)
   const compacted = answers.flat()
@@ -72,6 +73,6 @@ export function* checkStart(
     const detail = `the search for the start of the group ${group} has failed: ${failure.message}`
     throw new QuorateError(failure.retriable ? 'QUORATE_OVERLOADED' : failure.code, detail)
   }
-  const detail = `the new group ${group} cannot start among the compacted records of ${topic.name}; start it from 'latest', or read these records with a stream or a Kafka consumer`
+  const detail = `the new group ${group} cannot start among the compacted records of ${topic.name} before the cluster has feature level ${sizeLevel}; finish the upgrade, start it from 'latest', or read these records with a stream or a Kafka consumer`
   throw new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail)
 }

@@ -8,7 +8,8 @@ import type { RaftHost } from '../../replication/raft-host.ts'
 import type { ShardHealth } from '../../replication/shard-health.ts'
 import { readableOf } from '../../storage/log/compound-entry.ts'
 import type { LogEntry, ShardId } from '../../storage/log/log-entry.ts'
-import { firstOpen, isOfReplays, openBelow } from '../cursors/cursor.ts'
+import { firstOpen, isOfReplays } from '../cursors/cursor.ts'
+import { lagOf } from '../leader/survivors.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import { cursors } from '../parts/cursors.ts'
 import type { ActivitySection } from './section.ts'
@@ -158,7 +159,7 @@ export class ReplicaMeter {
         lags.set(cursor.groupId, sum)
       }
       if (!isOfReplays(cursor)) sum.partitions += 1
-      const lag = openBelow(cursor, machine.nextOffset)
+      const lag = lagOf(machine, machine.logStart.offset, cursor, machine.nextOffset)
       if (lag === 0) continue
       sum.lag += lag
       const first = firstOpen(cursor)

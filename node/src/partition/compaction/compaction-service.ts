@@ -13,6 +13,7 @@ import type { EntryRun } from '../../replication/entry-run.ts'
 import { encodeLogStart, type LogStart } from '../../replication/log-start.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
+import type { DeliveryService } from '../delivery/delivery-service.ts'
 import type { RetentionPins } from '../delivery/retention-pins.ts'
 import { CompoundDraft } from '../held/compound-draft.ts'
 import {
@@ -45,6 +46,7 @@ import {
 export interface CompactionDependencies {
   readonly node: NodeCompaction
   readonly pins: RetentionPins
+  readonly delivery: Pick<DeliveryService, 'releaseSurvivors'>
   readonly level: Pick<ClusterLevel, 'has'>
   readonly event: TellEvent
   /** Calls `run` asynchronously, once this node has applied all metadata that was committed before the call. */
@@ -177,6 +179,14 @@ export class CompactionService implements LeaderService, Compactor {
     const isSame = basis?.config === this.#leadership.config()
     if (!isSame || basis?.readableFrom !== admission.readableFrom) {
       this.abandon()
+      return
+    }
+    // A group may have started among the survivors since the run was planned.
+    const [end, cause] =
+      'kind' in pending ? [Infinity, 'pass' as const] : [pending.floor ?? 0, 'retention' as const]
+    if (!this.#dependencies.delivery.releaseSurvivors(end, cause, entries, admission)) {
+      this.#leadership.probe.reached('compaction.yielded-to-group')
+      this.#pause()
       return
     }
     let byteLength = 0

@@ -109,6 +109,11 @@ function coverableRolls(facts: PassFacts): readonly RollPoint[] {
   return agedRolls(facts).filter((roll) => roll.index > index && roll.offset <= pinned)
 }
 
+/** Returns the first offset below the log start that a native group still needs. The survivors must then stay as they are. */
+function pinnedSurvivor({ pin, machine }: PassFacts): number | undefined {
+  return pin && pin.offset < machine.logStart.offset ? pin.offset : undefined
+}
+
 /** Returns the name of the native group that keeps more than one closed segment from being compacted, if any. */
 export function blockingGroup(facts: PassFacts): string | undefined {
   const { pin } = facts
@@ -144,6 +149,7 @@ export function hasExpired(facts: PassFacts, keptMs: number, extraMs = 0): boole
 /** Returns true if old records or expired tombstones make a pass due, whatever the size of the log. */
 export function isPeriodicDue(facts: PassFacts): boolean {
   const { machine } = facts
+  if (pinnedSurvivor(facts) !== undefined) return false
   const from = uncoveredFrom(machine)
   const oldest = coverableRolls(facts).find(({ offset }) => offset > from)
   if (oldest !== undefined && isOverdue(facts, oldest.recordsTimeMs)) return true
@@ -223,8 +229,10 @@ export function floorForRetention(facts: PassFacts): number | undefined {
   const covered = machine.rolls.findLast(({ offset }) => offset <= end) ?? machine.logStart
   const coveredBytes = sumOf(ranges.filter(({ index }) => index <= covered.index))
   let laterBytes = machine.logBytes - covered.logBytes + coveredBytes - heldBytesOf(machine)
+  const pinned = facts.config.unsettled === 'expire' ? undefined : pinnedSurvivor(facts)
   let floor: number | undefined
   for (const range of ranges) {
+    if (range.nextOffset > (pinned ?? Infinity)) break
     laterBytes -= range.byteLength
     const isTooMuch = retentionBytes >= 0 && laterBytes >= retentionBytes
     if (!isTooMuch && !isOlder(facts, range.recordsTimeMs + jumpsMs, retentionMs)) break

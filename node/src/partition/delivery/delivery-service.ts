@@ -12,19 +12,13 @@ import { type InvariantChecker, required } from '../../observe/invariants.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import { quorumHeardMs } from '../../replication/quorum-contact.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
-import {
-  type Cursor,
-  cursorAt,
-  firstAtRisk,
-  firstNeeded,
-  firstOpen,
-  neededBelow,
-} from '../cursors/cursor.ts'
+import { type Cursor, firstAtRisk, firstNeeded, firstOpen } from '../cursors/cursor.ts'
 import { DeadLetterIndex, type DeadLetterIndexes } from '../dead-letters/dead-letter-index.ts'
 import { type MoveDependencies, Mover } from '../dead-letters/mover.ts'
 import type { AttemptLog } from '../inspection/attempt-log.ts'
 import { CursorWriter } from '../leader/cursor-writer.ts'
-import type { LeaderContext, LeaderService } from '../leader/leader-service.ts'
+import { admissionOf, type LeaderContext, type LeaderService } from '../leader/leader-service.ts'
+import { neededOf } from '../leader/survivors.ts'
 import type { LedPartition, NodeCounts, Sleeper } from '../leases/group-context.ts'
 import { PartitionBatches } from '../leases/partition-batches.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
@@ -156,6 +150,7 @@ export class DeliveryService implements LeaderService, LedPartition {
   applied(): void {
     const { applied, nextOffset } = this.leadership.machine
     this.#restsUntilMs = 0
+    this.batches.dropCompacted()
     this.writer.applied(applied.index)
     if (nextOffset === this.#endOffset) return
     this.#endOffset = nextOffset
@@ -225,6 +220,11 @@ export class DeliveryService implements LeaderService, LedPartition {
 
   /** True once the cluster has the feature level at which cursors can have the sparse form. */
   get mayBeSparse(): boolean {
+    return this.#node.level.has(sizeLevel)
+  }
+
+  /** True once all nodes can deliver the survivors of compaction to native groups. */
+  get maySeekSurvivors(): boolean {
     return this.#node.level.has(sizeLevel)
   }
 
@@ -354,16 +354,12 @@ export class DeliveryService implements LeaderService, LedPartition {
   #start(record: GroupRecord): void {
     const groupId = record.id
     this.#countChange(groupId, 1)
-    findStart(this.leadership, this.#startOf(record), (found, compactedFrom) => {
+    findStart(this.leadership, this.#startOf(record), (found) => {
       if (this.#closed) return
       if ('value' in found) {
-        const offset = compactedFrom ?? found.value
+        const offset = found.value
         this.writer.add({ kind: 'start', groupId, offset })
         if (this.mayCount) this.writer.add({ kind: 'count', groupId, offset })
-        // Count the compacted records that a native group cannot read as lost. This happens if a pass ran after the
-        // join was checked, or if a pattern registered the group without a join.
-        if (offset < found.value && record.protocol !== 'kafka')
-          this.#overtake(cursorAt(groupId, offset, 0, this.leadership.machine.gaps), found.value)
         this.#followAfterCommit(groupId, true)
       } else {
         this.#countChange(groupId, -1)
@@ -422,7 +418,8 @@ export class DeliveryService implements LeaderService, LedPartition {
   /**
    * Prepares for retention to delete the log below `offset`, by writing which groups lose records. Returns
    * false if a group still pins that part of the log, for example after a reset that is not applied yet.
-   * `isCompacted` means that the surviving records stay readable, though not for native groups.
+   * `isCompacted` means that the surviving records stay readable. A native group is still promised every record
+   * from its start on, so it blocks that as well.
    */
   releaseBelow(
     offset: number,
@@ -451,9 +448,39 @@ export class DeliveryService implements LeaderService, LedPartition {
     return true
   }
 
+  /**
+   * Prepares for a change of the survivors below `offset`, by writing which native groups lose records. Returns false if a
+   * group that is reading them prevents the change. None can prevent a client's request to delete them.
+   */
+  releaseSurvivors(
+    offset: number,
+    cause: 'pass' | 'retention' | 'request',
+    run: EntryRun,
+    admission: BatchAdmission,
+  ): boolean {
+    const pins = this.#pins
+    const to = Math.min(offset, admission.startOffset)
+    const behind = (): Cursor[] =>
+      admission
+        .part(cursors)
+        .all()
+        .filter((cursor) => firstAtRisk(cursor) < to && !pins.isKafka(cursor))
+    if (behind().length === 0) return true
+    const prevents = (cursor: Cursor): boolean =>
+      cause === 'pass'
+        ? pins.blocksCompaction(cursor, run.appendTimeMs)
+        : cause === 'retention' && pins.keeps(this.leadership.host.shard, cursor, run.appendTimeMs)
+    this.writer.flush(run, admission)
+    if (behind().some(prevents)) return false
+    for (const cursor of behind()) this.#overtake(cursor, to)
+    this.writer.flush(run, admission)
+    return true
+  }
+
   #overtake(cursor: Cursor, offset: number): void {
     const { groupId } = cursor
-    const lost = neededBelow(cursor, offset)
+    const admission = admissionOf(this.leadership)
+    const lost = neededOf(admission, admission.startOffset, cursor, offset)
     this.writer.add({ kind: 'overtake', groupId, offset, lost })
     const group = this.#groups.get(groupId)
     if (group === undefined) {
@@ -465,7 +492,7 @@ export class DeliveryService implements LeaderService, LedPartition {
     else group.awaitCommit()
     this.writer.afterCommit((isCommitted) => {
       const consumerGroup = this.#node.metadata().groupById(groupId)?.name
-      if (isCommitted) this.event('group.records-lost', { consumerGroup, lost, offset })
+      if (isCommitted && lost > 0) this.event('group.records-lost', { consumerGroup, lost, offset })
     })
   }
 }

@@ -15,6 +15,7 @@ import {
   type SettlementResult,
 } from '@quorate/protocol'
 import type { CallResult, Respond } from '../../api/request.ts'
+import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { type InvariantChecker, required } from '../../observe/invariants.ts'
@@ -26,7 +27,6 @@ import {
   firstOpen,
   firstUnsettled,
   marksKnownFrom,
-  neededBelow,
   openBelow,
   passedEnd,
   scatteredPages,
@@ -38,12 +38,14 @@ import type { CursorWriter } from '../leader/cursor-writer.ts'
 import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
 import { inGap, readRecord } from '../leader/log-reads.ts'
 import { findPosition } from '../leader/positions.ts'
+import { lagOf, neededOf, withoutRemoved } from '../leader/survivors.ts'
 import { Flow } from '../leases/flow.ts'
 import type { GroupContext, NodeCounts } from '../leases/group-context.ts'
 import { HandOut } from '../leases/hand-out.ts'
 import { AbandonedRecords, type Run, sessionEnded } from '../leases/leases.ts'
 import type { Member, Takers } from '../leases/member.ts'
 import type { PartitionBatches } from '../leases/partition-batches.ts'
+import type { PartitionMachine } from '../machine/machine.ts'
 import { cursors } from '../parts/cursors.ts'
 import { kept } from '../parts/kept.ts'
 import type { RateGate } from '../rate/rate-gate.ts'
@@ -161,6 +163,11 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   }
   get endOffset(): number {
     return this.#led.leadership.machine.nextOffset
+  }
+  /** The number of unsettled records. A Kafka group counts offsets instead, as Kafka's tools do. */
+  get lag(): number {
+    const { machine } = this.#led.leadership
+    return lagOf(machine, this.mirror ? 0 : machine.logStart.offset, this.cursor, this.endOffset)
   }
   get seenMs(): number {
     return this.cursor.seenMs
@@ -447,7 +454,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     this.#report.tick()
     this.#selections?.tick(nowMs)
     const busy = this.leased + this.cursor.failures.all.length
-    const queued = openBelow(this.cursor, this.endOffset) - busy
+    const queued = this.lag - busy
     this.flow.tick(nowMs, this.endOffset, queued, this.#roster.handlerMs(nowMs))
     if (this.partition === replayPartition && this.group.sharesRate) {
       if (firstOpen(this.cursor) >= this.endOffset) this.#led.shareRate(this.group, false)
@@ -501,7 +508,9 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     done: (outcome: CallResult<PartitionReset>) => void,
     keepsMarks = false,
   ): void {
-    planReset(this.#led.leadership, this, to, (planned) => {
+    // A store may have marked a record under its identity, which a survivor no longer has.
+    const readsSurvivors = this.mirror !== undefined || (this.#led.maySeekSurvivors && !keepsMarks)
+    planReset(this.#led.leadership, this, to, readsSurvivors, (planned) => {
       const plan = keepsMarks && 'value' in planned ? ifMarksAreKnown(this, planned.value) : planned
       if (this.#closed) done({ error: new QuorateError('QUORATE_NOT_LEADER') })
       else if ('error' in plan) done(plan)
@@ -532,14 +541,13 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
 }
 
 /**
- * Resolves a start position to an offset. The result is never below the log start, even if that start is not
- * committed yet. If that skips records which exist only as compaction's copies, `compactedFrom` is the offset that was
- * asked for.
+ * Resolves a start position to an offset. The result is below the log start only if compaction has kept records there,
+ * even if that start is not committed yet.
  */
 export function findStart(
   leadership: LeaderContext,
   at: GroupStart,
-  done: (outcome: CallResult<number>, compactedFrom?: number) => void,
+  done: (outcome: CallResult<number>) => void,
 ): void {
   findPosition(leadership, at, (answer) => {
     if ('error' in answer) {
@@ -547,10 +555,10 @@ export function findStart(
       return
     }
     const admission = admissionOf(leadership)
-    const { offset } = answer
-    const value = Math.max(offset, admission.startOffset)
-    const isMissed = admission.part(kept).recordsBetween(offset, value) > 0
-    done({ value }, isMissed ? offset : undefined)
+    const { startOffset, readableFrom } = admission
+    const offset = Math.max(answer.offset, Math.min(readableFrom, startOffset))
+    const hasSurvivors = admission.part(kept).recordsBetween(offset, startOffset) > 0
+    done({ value: hasSurvivors ? offset : Math.max(offset, startOffset) })
   })
 }
 
@@ -559,32 +567,32 @@ function planReset(
   leadership: LeaderContext,
   group: GroupContext,
   target: ResetTarget,
+  readsSurvivors: boolean,
   done: (outcome: CallResult<PartitionReset>) => void,
 ): void {
-  const readsCompacted = group.group.protocol === 'kafka'
+  const { machine } = leadership
   if (typeof target === 'string' || !('offset' in target)) {
-    findStart(leadership, target, (found, compactedFrom) => {
-      if ('error' in found) done(found)
-      else if (readsCompacted) done({ value: resetTo(group, compactedFrom ?? found.value) })
-      else if (compactedFrom === undefined) done({ value: resetTo(group, found.value) })
-      else {
-        const detail = `cannot reset partition ${group.partition} to compacted records; choose an offset from ${found.value} to ${group.endOffset}`
-        done({ error: new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail) })
-      }
+    findStart(leadership, target, (found) => {
+      if ('error' in found) return done(found)
+      const { startOffset } = admissionOf(leadership)
+      if (readsSurvivors || found.value >= startOffset)
+        return done({ value: resetTo(machine, group, found.value) })
+      const detail = `cannot reset partition ${group.partition} to compacted records if marks are kept, or before feature level ${sizeLevel}; choose an offset from ${startOffset} to ${group.endOffset}`
+      done({ error: new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail) })
     })
     return
   }
   const { offset } = target
-  const { gaps, readableFrom } = leadership.machine
+  const { gaps, readableFrom } = machine
   const admission = admissionOf(leadership)
   const startOffset = Math.max(
-    readsCompacted ? admission.readableFrom : admission.startOffset,
+    readsSurvivors ? admission.readableFrom : admission.startOffset,
     readableFrom,
   )
   const gap = gaps.around(offset)
   if (gap !== undefined) done({ error: inGap(group.partition, offset, gap) })
   else if (gaps.after(offset) >= startOffset && offset <= group.endOffset)
-    done({ value: resetTo(group, Math.max(offset, startOffset)) })
+    done({ value: resetTo(machine, group, Math.max(offset, startOffset)) })
   else {
     const detail = `cannot reset partition ${group.partition} to offset ${offset}; choose an offset from ${startOffset} to ${group.endOffset}`
     done({ error: new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail) })
@@ -602,8 +610,12 @@ function ifMarksAreKnown(
   return { error: new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail) }
 }
 
-function resetTo({ partition, cursor, endOffset }: GroupContext, to: number): PartitionReset {
-  const open = openBelow(cursor, endOffset) - openBelow(cursor, to)
-  const repeated = cursor.gaps.recordsBetween(to, endOffset) - open
-  return { partition, from: firstOpen(cursor), to, repeated, skipped: neededBelow(cursor, to) }
+function resetTo(machine: PartitionMachine, context: GroupContext, to: number): PartitionReset {
+  const { group, partition, cursor, endOffset } = context
+  const logStart = group.protocol === 'kafka' ? 0 : machine.logStart.offset
+  const settledBelow = (end: number): number =>
+    cursor.gaps.recordsBetween(to, end) - (openBelow(cursor, end) - openBelow(cursor, to))
+  const repeated = withoutRemoved(machine, logStart, to, endOffset, settledBelow)
+  const skipped = neededOf(machine, logStart, cursor, to)
+  return { partition, from: firstOpen(cursor), to, repeated, skipped }
 }

@@ -4,9 +4,11 @@
 
 import type { GroupPartition } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { firstOpen, openBelow, parkedCount } from '../cursors/cursor.ts'
+import type { StoredBatch } from '../../storage/log/compound-entry.ts'
+import { firstOpen, parkedCount } from '../cursors/cursor.ts'
 import type { LeaderContext } from '../leader/leader-service.ts'
-import { readEntries, readRecord } from '../leader/log-reads.ts'
+import { readEntries, readRecord, readSurvivors } from '../leader/log-reads.ts'
+import { isCompacted } from '../leader/survivors.ts'
 import type { GroupContext } from '../leases/group-context.ts'
 import type { HandOut } from '../leases/hand-out.ts'
 import { isCursorFull } from '../leases/window-filler.ts'
@@ -18,25 +20,27 @@ const namedMax = 3
 const keyBytesMax = 64
 const decoder = new TextDecoder()
 
+type Reported = GroupContext & { readonly lag: number }
+
 export class GroupReport {
   readonly #led: DeliveryService
-  readonly #group: GroupContext
+  readonly #group: Reported
   readonly #handOut: () => HandOut | undefined
   /** The offset and append time of the oldest unsettled record, as of the last read. */
   #oldest: { readonly offset: number; readonly timeMs: number } | undefined
   #isReading = false
   #wasFull = false
 
-  constructor(led: DeliveryService, group: GroupContext, handOut: () => HandOut | undefined) {
+  constructor(led: DeliveryService, group: Reported, handOut: () => HandOut | undefined) {
     this.#led = led
     this.#group = group
     this.#handOut = handOut
   }
 
   get concern(): number {
-    const { cursor, endOffset } = this.#group
+    const { cursor, lag } = this.#group
     const hasTrouble = cursor.lost > 0 || cursor.failures.all.length > 0 || this.#isFull()
-    return openBelow(cursor, endOffset) + (hasTrouble ? 2 ** 52 : 0)
+    return lag + (hasTrouble ? 2 ** 52 : 0)
   }
 
   /** The append time of the oldest unsettled record, as of the last read. */
@@ -50,9 +54,8 @@ export class GroupReport {
   }
 
   state(): GroupPartition {
-    const { partition, cursor, endOffset, group } = this.#group
+    const { partition, cursor, lag, group } = this.#group
     const offset = firstOpen(cursor)
-    const lag = openBelow(cursor, endOffset)
     const leased = this.#handOut()?.leases.leased ?? 0
     const waiting = this.#waiting()
     const blocked = this.#blocked(lag, leased + waiting)
@@ -145,9 +148,14 @@ export class GroupReport {
   }
 
   #meanBytesFrom(offset: number): number {
-    const { rolls, logStart, logBytes, nextOffset, gaps } = this.#led.leadership.machine
+    const { machine } = this.#led.leadership
+    const { rolls, logStart, logBytes, nextOffset, gaps } = machine
     const from = rolls.findLast((roll) => roll.offset <= offset) ?? logStart
-    return (logBytes - from.logBytes) / gaps.recordsBetween(from.offset, nextOffset)
+    const records =
+      isCompacted(machine, offset) && this.#group.group.protocol !== 'kafka'
+        ? machine.recordsFrom(machine.readableFrom)
+        : gaps.recordsBetween(from.offset, nextOffset)
+    return (logBytes - from.logBytes) / records
   }
 
   #isFull(): boolean {
@@ -238,8 +246,22 @@ export class AppendTimes {
     if (this.#open.length === 1) this.#read(offset)
   }
 
+  /** Reads the entry with this offset, or else the first survivor from there on. */
+  #readOne(offset: number, done: (stored: Omit<StoredBatch, 'payload'> | undefined) => void): void {
+    const leadership = this.#leadership
+    if (!isCompacted(leadership.machine, offset)) {
+      readEntries(leadership, offset, 1, (_error, [entry]) => done(entry))
+      return
+    }
+    readSurvivors(leadership, offset, 1, (_error, batches) => {
+      const survivor = batches.find(({ isRemoved }) => !isRemoved)
+      if (survivor !== undefined || batches.length === 0) done(survivor)
+      else this.#readOne(leadership.machine.gaps.after(batches.at(-1)!.nextOffset), done)
+    })
+  }
+
   #read(offset: number): void {
-    readEntries(this.#leadership, offset, 1, (_error, [entry]) => {
+    this.#readOne(offset, (entry) => {
       // If the read failed, answer all pending requests, because most of their reads would fail too. Their
       // groups ask again later.
       const isAnswered = (request: TimeRequest): boolean =>

@@ -33,7 +33,7 @@ export class RetentionPins {
 
   /**
    * Returns whether the group blocks compaction. A native group does so even with `unsettled: 'expire'`, because it
-   * cannot read the copies that compaction makes.
+   * is promised every record from its start on, and its window cannot cope with a record that disappears.
    */
   blocksCompaction(cursor: Cursor, nowMs: number | undefined): boolean {
     return !this.isKafka(cursor) && this.#isActive(cursor, nowMs)

@@ -7,8 +7,8 @@ import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { MemoryShortage } from '../../replication/leader-gossip.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import { counted } from '../../text/units.ts'
-import { openBelow } from '../cursors/cursor.ts'
 import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
+import { lagOf } from '../leader/survivors.ts'
 import { cursors } from '../parts/cursors.ts'
 import { type Degrading, isBelow } from './degrading.ts'
 import { type MemoryShortages, memoryFullDetail } from './memory-shortages.ts'
@@ -74,7 +74,7 @@ function backlogRefusal(leadership: LeaderContext, metadata: MetadataMachine): s
   const whenFull = topicOption(topic.config, 'whenFull')
   const share = Math.ceil(maxBacklog / topic.partitions.length)
   for (const cursor of machine.part(cursors).all()) {
-    const lag = openBelow(cursor, admissionOf(leadership).nextOffset)
+    const lag = lagOf(machine, machine.logStart.offset, cursor, admissionOf(leadership).nextOffset)
     const group = lag >= share ? metadata.groupById(cursor.groupId)?.name : undefined
     if (group === undefined) continue
     const why = `group ${group} has ${counted(lag, 'unsettled record')} in ${topic.name}/${host.shard.partition}, and the partition's limit is ${share}`

@@ -93,7 +93,7 @@ export class CursorWriter {
     if (round === undefined) return
     this.#endGathering()
     this.#outstanding.push(round)
-    const progress = [...round.progress].map(([groupId, gathered]) => gathered.asChange(groupId))
+    const progress = [...round.progress].flatMap(([groupId, each]) => each.asChanges(groupId))
     for (const payload of inEntries(progress.concat(round.changes))) {
       round.index = append(payload)
     }
@@ -185,6 +185,8 @@ export class GatheredProgress {
   readonly settled: number[] = []
   readonly ended: GatheredEnds = new GatheredEnds()
   readonly deferred: number[] = []
+  /** The ranges of offsets whose records compaction has removed. */
+  readonly removed: (readonly [from: number, to: number])[] = []
   readonly failures: Failure[] = []
   /**
    * The cuts that have changed, by key hash. Their values are read only when the entry is built, so it gets
@@ -195,7 +197,7 @@ export class GatheredProgress {
   readonly #endedSessions = new Set<string>()
 
   get isFull(): boolean {
-    const others = this.failures.length + this.cuts.size
+    const others = this.failures.length + this.cuts.size + this.removed.length
     return (
       4 * (this.settled.length + this.ended.size + this.deferred.length) + 28 * others >= bytesMax
     )
@@ -212,7 +214,19 @@ export class GatheredProgress {
     if (this.#endedSessions.size < textsMax) this.#endedSessions.add(session)
   }
 
-  asChange(groupId: number): CursorChange {
+  /** The removed offsets get a change of their own, because the offsets that `progress` settles count as acknowledged. */
+  asChanges(groupId: number): CursorChange[] {
+    const progress = this.#asProgress(groupId)
+    if (this.removed.length === 0) return [progress]
+    const settled: number[] = []
+    for (const [from, to] of this.removed.toSorted(([one], [other]) => one - other)) {
+      if (from > (settled.at(-1) ?? -1)) settled.push(from, to)
+      else settled[settled.length - 1] = Math.max(to, settled.at(-1)!)
+    }
+    return [progress, { kind: 'remove', groupId, settled, parked: [], uncut: [], cuts: [] }]
+  }
+
+  #asProgress(groupId: number): CursorChange {
     return {
       kind: 'progress',
       groupId,

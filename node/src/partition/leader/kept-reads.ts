@@ -1,36 +1,16 @@
 // Reads a partition's committed records by position, as clients see them. Below `Kept.end` it reads the survivors of
 // compaction, and an offset without a record leads to the next survivor. Elsewhere it reads the original entries.
 
-import { joinChunks, QuorateError, sliceChunks } from '@quorate/protocol'
-import type { CallResult } from '../../api/request.ts'
-import { type StoredBatch, sectionsOf, storedBatchesOf } from '../../storage/log/compound-entry.ts'
+import type { QuorateError } from '@quorate/protocol'
+import { type StoredBatch, storedBatchesOf } from '../../storage/log/compound-entry.ts'
 import type { ReadLimit } from '../../storage/log/log-view.ts'
 import { type KeptRange, kept } from '../parts/kept.ts'
-import { type LogReading, outOfRange, readEntries, readFailure } from './log-reads.ts'
-import { batchesOfRecords, type RawRecord, unpackRecords } from './packed-records.ts'
+import { type LogReading, outOfRange, readEntries, readRange } from './log-reads.ts'
+import { batchesOfRecords } from './packed-records.ts'
+
+export { readRange }
 
 export type BatchesRead = (error: QuorateError | undefined, batches: StoredBatch[]) => void
-
-/** Reads the records of a range. `done` is called later, inside the partition actor. */
-export function readRange(
-  leadership: LogReading,
-  { index, position, byteLength }: KeptRange,
-  done: (outcome: CallResult<RawRecord[]>) => void,
-  allocate?: ReadLimit['allocate'],
-): void {
-  const { host, runLater } = leadership
-  host.log.read({ index }, { index, bytes: 1, allocate }, (error, _previous, [entry]) => {
-    const unpack = (): void => {
-      const held = entry && sectionsOf(entry.payload)?.held
-      if (held !== undefined) {
-        const packed = joinChunks(sliceChunks(held, position, position + byteLength))
-        done({ value: unpackRecords(packed) })
-      } else if (error === undefined) done({ error: new QuorateError('QUORATE_NOT_LEADER') })
-      else done({ error: new QuorateError(readFailure(error, host), error.message) })
-    }
-    runLater(() => leadership.runPaced(unpack))
-  })
-}
 
 /**
  * Reads about `bytes` of batches, and at least one. The first is the one that has the offset, or else the next that has

@@ -1,26 +1,36 @@
 // Reads committed records from a leader's log by offset, for tasks that wait for the result.
 // BatchReader suits scattered offsets, and LogScanner suits a pass over a range. Delivery must not
 // wait, so it reads through the cache in ../leases/partition-batches.ts. Held batches have no offsets,
-// and ../held/copy-queue.ts reads them by log index.
+// and ../held/copy-queue.ts reads them by log index. Except for `readEntries`, these reads see what a native group sees,
+// so they give the survivors of compaction below the log start (survivors.ts).
 
 import {
   type Chunks,
   type DecodedRecord,
   type ErrorCode,
+  joinChunks,
   maxDecompressedBytes,
   QuorateError,
+  sliceChunks,
   type WalkedBatch,
 } from '@quorate/protocol'
 import { gapText, type OffsetGap } from '@quorate/protocol/private'
+import type { CallResult } from '../../api/request.ts'
 import type { RaftHost } from '../../replication/raft-host.ts'
-import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
+import { sectionsOf, type StoredBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { ReadLimit } from '../../storage/log/log-view.ts'
 import { RepairableDamage } from '../../storage/shard-log/read-damage.ts'
+import { type KeptRange, kept } from '../parts/kept.ts'
 import { firstThat } from '../tables/first-that.ts'
 import { boundedRecord } from './batch-decoder.ts'
-import { type IdentifiedBatch, identifiedBatchesOf } from './identities.ts'
+import { identifiedBatchesOf } from './identities.ts'
 import type { LeaderContext } from './leader-service.ts'
+import { type RawRecord, unpackRecords } from './packed-records.ts'
+import { type GroupBatch, isCompacted, survivorBatches } from './survivors.ts'
+
+/** The usual size of the entry that a read of survivors loads. */
+const rangeReadBytes = 256 * 1024
 
 /** The parts of a leader that are needed to read its log. */
 export type LogReading = Pick<
@@ -29,17 +39,18 @@ export type LogReading = Pick<
 >
 
 /** One stored batch, decompressed and indexed. */
-export interface ReadyBatch extends Pick<IdentifiedBatch, 'identityAt'> {
+export interface ReadyBatch extends Pick<GroupBatch, 'identityAt' | 'isRemoved'> {
   readonly from: number
   readonly to: number
   /** The batch as it is stored. */
   readonly bytes: Chunks
-  /** The decoded records, or undefined if the batch cannot be decoded. */
+  /** The decoded records, or undefined if the batch cannot be decoded or stands for removed records. */
   readonly records: WalkedBatch | undefined
 }
 
-export function readyBatch(stored: IdentifiedBatch, records: WalkedBatch | undefined): ReadyBatch {
+export function readyBatch(stored: GroupBatch, records: WalkedBatch | undefined): ReadyBatch {
   const { baseOffset: from, nextOffset: to, payload: bytes, identityAt } = stored
+  if (stored.isRemoved) return { from, to, bytes, records: undefined, isRemoved: true }
   return records === undefined
     ? { from, to, bytes, records }
     : { from, to, bytes, records, identityAt }
@@ -51,18 +62,20 @@ export function readyBatch(stored: IdentifiedBatch, records: WalkedBatch | undef
  */
 export function walkBatch(
   leadership: LogReading,
-  stored: IdentifiedBatch,
+  stored: GroupBatch,
   done: (batch: ReadyBatch) => void,
 ): void {
   const later = (run: () => void): void => leadership.runLater(() => leadership.runPaced(run))
   leadership.runPaced(() =>
-    leadership.decoder.decode(stored.payload, later, (records) =>
-      done(readyBatch(stored, records)),
-    ),
+    stored.isRemoved
+      ? done(readyBatch(stored, undefined))
+      : leadership.decoder.decode(stored.payload, later, (records) =>
+          done(readyBatch(stored, records)),
+        ),
   )
 }
 
-function batchWith(batches: readonly ReadableBatch[], offset: number): ReadableBatch | undefined {
+function batchWith(batches: readonly GroupBatch[], offset: number): GroupBatch | undefined {
   const found = batches[firstThat(batches, ({ nextOffset }) => nextOffset > offset)]
   return found !== undefined && found.baseOffset <= offset ? found : undefined
 }
@@ -95,6 +108,77 @@ export function readEntries(
   )
 }
 
+/** Reads the records of a range. `done` is called later, inside the partition actor. */
+export function readRange(
+  leadership: LogReading,
+  { index, position, byteLength }: KeptRange,
+  done: (outcome: CallResult<RawRecord[]>) => void,
+  allocate?: ReadLimit['allocate'],
+): void {
+  const { host, runLater } = leadership
+  host.log.read({ index }, { index, bytes: 1, allocate }, (error, _previous, [entry]) => {
+    const unpack = (): void => {
+      const held = entry && sectionsOf(entry.payload)?.held
+      if (held !== undefined) {
+        const packed = joinChunks(sliceChunks(held, position, position + byteLength))
+        done({ value: unpackRecords(packed) })
+      } else if (error === undefined) done({ error: new QuorateError('QUORATE_NOT_LEADER') })
+      else done({ error: new QuorateError(readFailure(error, host), error.message) })
+    }
+    runLater(() => leadership.runPaced(unpack))
+  })
+}
+
+/**
+ * Reads about `bytes` of consecutive batches from an offset for which `isCompacted` is true. They end at the log start at
+ * the latest. `done` is called later, inside the partition actor, and gets either an error or at least one batch.
+ */
+export function readSurvivors(
+  leadership: LogReading,
+  offset: number,
+  bytes: number,
+  done: (error: QuorateError | undefined, batches: (GroupBatch & StoredBatch)[]) => void,
+): void {
+  const { machine, runLater } = leadership
+  const part = machine.part(kept)
+  const find = (): KeptRange | undefined => part.ranges[part.positionOf(offset)]
+  const [range, end] = [find(), machine.logStart.offset]
+  if (range === undefined || range.firstOffset >= end) {
+    runLater(() => done(undefined, survivorBatches([], offset, end, bytes)))
+    return
+  }
+  readRange(leadership, range, (outcome) => {
+    const to = Math.min(end, range.nextOffset)
+    // The records are out of date if a pass or retention has replaced the range during the read.
+    if (find() !== range) readSurvivors(leadership, offset, bytes, done)
+    else if ('error' in outcome) done(outcome.error, [])
+    else done(undefined, survivorBatches(outcome.value, offset, to, bytes))
+  })
+}
+
+/** Works like `readEntries`, but gives batches, and reads the survivors if the original entries are gone. */
+function readGroupBatches(
+  leadership: LogReading,
+  offset: number,
+  bytes: number,
+  done: (
+    error: QuorateError | undefined,
+    batches: readonly GroupBatch[],
+    readBytes: number,
+  ) => void,
+): void {
+  if (isCompacted(leadership.machine, offset)) {
+    readSurvivors(leadership, offset, bytes, (error, batches) =>
+      done(error, batches, rangeReadBytes),
+    )
+    return
+  }
+  readEntries(leadership, offset, bytes, (error, entries) => {
+    const readBytes = entries.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    done(error, entries.flatMap(identifiedBatchesOf), readBytes)
+  })
+}
+
 export function outOfRange(offset: number): QuorateError {
   return new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', `offset ${offset}`)
 }
@@ -105,14 +189,17 @@ export function inGap(partition: number, offset: number, gap: OffsetGap): Quorat
   return new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail)
 }
 
-/** Reads one record. If `done` gets neither a record nor an error, the batch cannot be decoded. */
+/**
+ * Reads one record. If `done` gets neither a record nor an error, the batch cannot be decoded, or compaction has
+ * removed the record.
+ */
 export function readRecord(
   leadership: LeaderContext,
   offset: number,
   done: (error?: QuorateError, record?: DecodedRecord) => void,
 ): void {
-  readEntries(leadership, offset, 1, (error, [entry]) => {
-    const stored = entry && batchesOf(entry).find(({ nextOffset }) => nextOffset > offset)
+  readGroupBatches(leadership, offset, 1, (error, batches) => {
+    const stored = batchWith(batches, offset)
     if (stored === undefined) done(error)
     else
       walkBatch(leadership, stored, ({ records }) =>
@@ -149,20 +236,19 @@ export class BatchReader {
 
   /** Reads the batch with this offset. If the batch is cached, `done` may be called synchronously. */
   at(offset: number, done: (error?: QuorateError, batch?: ReadyBatch) => void): void {
-    const kept = this.#keptAt(offset)
-    if (kept !== undefined) {
-      this.#leadership.runPaced(() => done(undefined, kept))
+    const cached = this.#keptAt(offset)
+    if (cached !== undefined) {
+      this.#leadership.runPaced(() => done(undefined, cached))
       return
     }
-    readEntries(this.#leadership, offset, 1, (error, [entry]) => {
-      if (entry === undefined) {
+    readGroupBatches(this.#leadership, offset, 1, (error, batches, readBytes) => {
+      const stored = batchWith(batches, offset)
+      if (stored === undefined) {
         done(error, this.#keptAt(offset))
         return
       }
-      const stored = identifiedBatchesOf(entry).find(({ nextOffset }) => nextOffset > offset)!
       walkBatch(this.#leadership, stored, (batch) => {
-        this.readBytes +=
-          entry.sizeBytes + (batch.records?.bytes.byteLength ?? maxDecompressedBytes)
+        this.readBytes += readBytes + (batch.records?.bytes.byteLength ?? maxDecompressedBytes)
         if (this.#kept.unshift(batch) > keptMax) this.#kept.pop()
         done(error, this.#keptAt(offset))
       })
@@ -202,7 +288,7 @@ const scanBytes = 512 * 1024
 /** Reads forwards for one task, many batches at a time, and decompresses each on demand. */
 export class LogScanner {
   readonly #leadership: LeaderContext
-  #batches: readonly ReadableBatch[] = []
+  #batches: readonly GroupBatch[] = []
   #last: ReadyBatch | undefined
   /** The bytes decompressed since the last `read`. */
   #walkedBytes = 0
@@ -220,6 +306,7 @@ export class LogScanner {
       return this.#isTooFar(last, offset) ? undefined : last
     const stored = batchWith(this.#batches, offset)
     if (stored === undefined || this.#walkedBytes >= scanBytes) return undefined
+    if (stored.isRemoved) return readyBatch(stored, undefined)
     const records = this.#leadership.decoder.atOnce(stored.payload)
     if (records === 'large') return undefined
     this.#last = readyBatch(stored, records)
@@ -257,8 +344,8 @@ export class LogScanner {
       leadership.runLater(() => leadership.runPaced(decode))
       return
     }
-    readEntries(leadership, offset, scanBytes, (error, entries) => {
-      this.#batches = entries.flatMap(batchesOf)
+    readGroupBatches(leadership, offset, scanBytes, (error, batches) => {
+      this.#batches = batches
       if (error === undefined) leadership.runPaced(decode)
       else done(error)
     })

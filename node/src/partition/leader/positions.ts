@@ -5,9 +5,8 @@ import type { ErrorCode } from '@quorate/protocol'
 import type { OffsetGap } from '@quorate/protocol/private'
 import { kept } from '../parts/kept.ts'
 import { firstThat } from '../tables/first-that.ts'
-import { readRange } from './kept-reads.ts'
 import type { LeaderContext } from './leader-service.ts'
-import { readFailure } from './log-reads.ts'
+import { readFailure, readRange } from './log-reads.ts'
 import { findTimestamp } from './timestamp-search.ts'
 
 /** A time is that of the append, or with `byTimestamp` the record's own. `highest` is the record with the highest timestamp. */
@@ -28,7 +27,8 @@ export type OffsetsAnswer =
  * that stops at `latest` waits for a batch that reaches it, and no batch would reach the gap's end.
  * After a search by record timestamp, the answer has a `timestampMs` exactly if a record has matched.
  *
- * With `includesDeleted`, a search by append time covers the original entries, including records that a client or compaction has removed.
+ * With `includesDeleted`, a search by append time covers what a native group reads: the survivors below the log start, and
+ * all original entries, including records that a client or compaction has removed.
  */
 export function findPosition(
   leadership: LeaderContext,
@@ -40,7 +40,8 @@ export function findPosition(
   const answerFrom = (offset: number, timestampMs?: number): void => {
     const { gaps, logStart, readableFrom, nextOffset } = machine
     // Storage may still have records that are below the log start.
-    const first = gaps.after(Math.max(offset, includesDeleted ? logStart.offset : readableFrom))
+    const start = includesDeleted ? Math.min(logStart.offset, readableFrom) : readableFrom
+    const first = gaps.after(Math.max(offset, start))
     const position = first < nextOffset ? first : gaps.before(nextOffset)
     const time = timestampMs === undefined ? {} : { timestampMs }
     done({ offset: position, ...time, ...gaps.asField() })
@@ -54,23 +55,14 @@ export function findPosition(
     })
     return
   }
-  const isTimed = typeof at === 'object' && !includesDeleted
   const { ranges } = machine.part(kept)
-  const range = isTimed
-    ? ranges[firstThat(ranges, (each) => each.lastStoredMs >= at.timeMs)]
-    : undefined
-  if (at === 'earliest') answerFrom(0)
-  else if (at === 'latest') answerFrom(machine.nextOffset)
-  else if (range !== undefined) {
-    readRange(leadership, range, (outcome) => {
-      const found =
-        'value' in outcome && outcome.value.find(({ storedMs }) => storedMs >= at.timeMs)
-      if (found) answerFrom(found.offset, found.storedMs)
-      else if ('error' in outcome && ranges.includes(range)) done({ error: outcome.error.code })
-      else findPosition(leadership, at, done)
-    })
-  } else {
-    host.log.offsetAtTime(at.timeMs, host.applied, (error, found) => {
+  const range =
+    typeof at === 'object'
+      ? ranges[firstThat(ranges, (each) => each.lastStoredMs >= at.timeMs)]
+      : undefined
+  const survivorsEnd = includesDeleted ? machine.logStart.offset : Infinity
+  const searchOriginals = (timeMs: number): void =>
+    host.log.offsetAtTime(timeMs, host.applied, (error, found) => {
       runLater(() => {
         const offset = machine.gaps.after(found?.offset ?? machine.nextOffset)
         if (error !== undefined) done({ error: readFailure(error, host) })
@@ -79,5 +71,16 @@ export function findPosition(
         else answerFrom(offset, host.log.storedBetween(offset).earliestMs)
       })
     })
-  }
+  if (at === 'earliest') answerFrom(0)
+  else if (at === 'latest') answerFrom(machine.nextOffset)
+  else if (range !== undefined && range.firstOffset < survivorsEnd) {
+    readRange(leadership, range, (outcome) => {
+      const found =
+        'value' in outcome && outcome.value.find(({ storedMs }) => storedMs >= at.timeMs)
+      if (found && found.offset >= survivorsEnd) searchOriginals(at.timeMs)
+      else if (found) answerFrom(found.offset, found.storedMs)
+      else if ('error' in outcome && ranges.includes(range)) done({ error: outcome.error.code })
+      else findPosition(leadership, at, done, { includesDeleted })
+    })
+  } else searchOriginals(at.timeMs)
 }

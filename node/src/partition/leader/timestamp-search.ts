@@ -12,9 +12,8 @@ import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { TimestampSpan } from '../../storage/log/log-view.ts'
 import { noTimestamp, unknownTimestamp } from '../../storage/log/record-timestamps.ts'
 import { type KeptRange, kept } from '../parts/kept.ts'
-import { readRange } from './kept-reads.ts'
 import type { LeaderContext } from './leader-service.ts'
-import { readFailure } from './log-reads.ts'
+import { readFailure, readRange } from './log-reads.ts'
 
 export interface TimestampedOffset {
   readonly offset: number

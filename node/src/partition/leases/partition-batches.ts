@@ -4,12 +4,13 @@
 
 import { maxDecompressedBytes } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import type { ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { OffsetSet } from '../cursors/offset-set.ts'
 import { identifiedBatchesOf } from '../leader/identities.ts'
 import type { LeaderContext } from '../leader/leader-service.ts'
-import { type ReadyBatch, readyBatch } from '../leader/log-reads.ts'
+import { type ReadyBatch, readSurvivors, readyBatch } from '../leader/log-reads.ts'
+import { type GroupBatch, isCompacted } from '../leader/survivors.ts'
+import { type KeptRange, kept } from '../parts/kept.ts'
 import { firstThat } from '../tables/first-that.ts'
 import type { GroupContext } from './group-context.ts'
 
@@ -36,7 +37,8 @@ const stepRecords = 256
 const stepBytes = 512 * 1024
 
 /** Returns where a step through a batch ends. The step includes at least the record at `from`. */
-export function stepEnd({ to, records }: ReadyBatch, from: number): number {
+export function stepEnd({ to, records, isRemoved }: ReadyBatch, from: number): number {
+  if (isRemoved) return to
   const limit = Math.min(to, from + stepRecords)
   if (records === undefined || records.bytes.byteLength <= stepBytes) return limit
   const endPosition = records.positionOf(from) + stepBytes
@@ -49,8 +51,10 @@ export function stepEnd({ to, records }: ReadyBatch, from: number): number {
 interface Stretch extends Kept {
   readonly from: number
   readonly to: number
-  readonly entries: readonly ReadableBatch[]
-  readonly batches: Map<ReadableBatch, ReadyBatch>
+  readonly entries: readonly GroupBatch[]
+  /** The source of the entries, if they are survivors of compaction. */
+  readonly source: { readonly range: KeptRange | undefined } | undefined
+  readonly batches: Map<GroupBatch, ReadyBatch>
   /** The number of bytes in `byteLength` that belong to the decoded `batches`. */
   batchBytes: number
   /** True if any of these batches was used since the last call of `tidy`. */
@@ -70,6 +74,8 @@ const inflatedBytesMax = 8 * 1024 * 1024
 const overheadBytes = 512
 const retryMs = 200
 const smallReadBytes = 32 * 1024
+/** A read of survivors is this many times smaller than others, because each survivor may be a batch of its own. */
+const survivorsFactor = 8
 
 export class PartitionBatches {
   /**
@@ -146,6 +152,24 @@ export class PartitionBatches {
     if (this.#stretches.length === 0) this.#budget.partitions.delete(this)
   }
 
+  /**
+   * Drops the batches that may have records which compaction has removed. A window must not get such a record, because
+   * it could not read it again. It must be called whenever entries have been applied.
+   */
+  dropCompacted(): void {
+    const { machine } = this.#leadership
+    if (!isCompacted(machine, this.#stretches[0]?.from ?? Infinity)) return
+    for (const stretch of this.#stretches.filter(({ from }) => isCompacted(machine, from))) {
+      const { source, from } = stretch
+      if (source === undefined || source.range !== this.#rangeAt(from)) this.#budget.drop(stretch)
+    }
+  }
+
+  #rangeAt(offset: number): KeptRange | undefined {
+    const part = this.#leadership.machine.part(kept)
+    return part.ranges[part.positionOf(offset)]
+  }
+
   close(): void {
     this.#closed = true
     this.tidy()
@@ -165,7 +189,8 @@ export class PartitionBatches {
   }
 
   /** Decodes a batch. For a large one it returns undefined, and the readers are woken when it is ready. */
-  #walk(stretch: Stretch, entry: ReadableBatch): ReadyBatch | undefined {
+  #walk(stretch: Stretch, entry: GroupBatch): ReadyBatch | undefined {
+    if (entry.isRemoved) return readyBatch(entry, undefined)
     const { decoder, runLater } = this.#leadership
     const large = this.#large.get(entry.baseOffset)
     if (large === 'waiting') return undefined
@@ -183,7 +208,7 @@ export class PartitionBatches {
     return undefined
   }
 
-  #add(stretch: Stretch, entry: ReadableBatch, batch: ReadyBatch): ReadyBatch {
+  #add(stretch: Stretch, entry: GroupBatch, batch: ReadyBatch): ReadyBatch {
     if (stretch.batchBytes > inflatedBytesMax) {
       stretch.batches.clear()
       stretch.batchBytes = 0
@@ -204,7 +229,7 @@ export class PartitionBatches {
   }
 
   #read(offset: number, reader: Reader): void {
-    const { host, clock, runLater } = this.#leadership
+    const { host, machine, clock, runLater } = this.#leadership
     const budget = this.#budget
     if (this.#reading.has(reader)) return
     if (!this.#current.has(reader) && !budget.mayRead(reader.group.id)) return
@@ -214,10 +239,11 @@ export class PartitionBatches {
     const endRead = budget.beginRead(reader.group.id)
     budget.partitions.add(this)
     let inline = true
-    const came = (entries: readonly LogEntry[]): void => {
+    const came = (keep: () => void): void => {
       this.#reading.delete(reader)
       if (this.#closed) return
-      this.#keep(offset, entries)
+      this.#dropPassed()
+      keep()
       // If the read failed, retry later. Meanwhile peers repair the damage, or one of them becomes leader.
       if (this.#stretchAt(offset) === undefined) {
         this.#failed = { offset, untilMs: clock.monotonicMs() + retryMs }
@@ -225,30 +251,55 @@ export class PartitionBatches {
       else this.#arrived()
     }
     const bytes = Math.min(budget.readBytes, reader.wantsFew?.(offset) ? smallReadBytes : Infinity)
-    const limit = { index: host.applied, bytes }
-    host.log.read({ offset }, limit, (_error, _previous, entries) => {
-      endRead()
-      if (inline) came(entries)
-      else runLater(() => came(entries))
-    })
+    if (isCompacted(machine, offset)) {
+      readSurvivors(this.#leadership, offset, bytes / survivorsFactor, (_error, batches) => {
+        endRead()
+        came(() => this.#keepSurvivors(offset, batches))
+      })
+    } else {
+      host.log.read({ offset }, { index: host.applied, bytes }, (_error, _previous, entries) => {
+        endRead()
+        const keep = (): void => this.#keepEntries(offset, entries)
+        if (inline) came(keep)
+        else runLater(() => came(keep))
+      })
+    }
     inline = false
   }
 
   /** Drops the batches that all groups are done with, while a minor garbage collection can still free them. */
-  #dropPassed(floor: number): void {
-    for (const stretch of this.#stretches.slice(0, this.#placeOf(floor))) {
+  #dropPassed(): void {
+    for (const stretch of this.#stretches.slice(0, this.#placeOf(this.#floor()))) {
       if (!stretch.wasPassed) this.#budget.drop(stretch)
     }
   }
 
-  #keep(offset: number, read: readonly LogEntry[]): void {
-    const floor = this.#floor()
-    this.#dropPassed(floor)
-    const place = this.#placeOf(offset)
-    const end = this.#stretches[place]?.from ?? Number.POSITIVE_INFINITY
+  /** Returns the offset at which the next cached batches begin. */
+  #endAfter(offset: number): number {
+    return this.#stretches[this.#placeOf(offset)]?.from ?? Number.POSITIVE_INFINITY
+  }
+
+  #keepEntries(offset: number, read: readonly LogEntry[]): void {
+    // Compaction may have overtaken the read.
+    if (isCompacted(this.#leadership.machine, offset)) return
+    const end = this.#endAfter(offset)
     const entries = read
       .filter(({ nextOffset }) => nextOffset > offset && nextOffset <= end)
       .flatMap(identifiedBatchesOf)
+    const byteLength = read.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    this.#keep(entries, byteLength, undefined)
+  }
+
+  #keepSurvivors(offset: number, read: readonly GroupBatch[]): void {
+    // A read of survivors can begin at any offset, so the cached ones may begin inside one of these batches.
+    const end = read.at(-1)?.nextOffset ?? 0
+    if (this.#stretchAt(offset) !== undefined) return
+    while (this.#endAfter(offset) < end) this.#budget.drop(this.#stretches[this.#placeOf(offset)]!)
+    const byteLength = read.reduce((sum, { payload }) => sum + payload.byteLength, 0)
+    this.#keep([...read], byteLength, { range: this.#rangeAt(offset) })
+  }
+
+  #keep(entries: GroupBatch[], byteLength: number, source: Stretch['source']): void {
     if (entries.length === 0) return
     const [from, to] = [entries[0]!.baseOffset, entries.at(-1)!.nextOffset]
     const forget = (): void => {
@@ -262,24 +313,22 @@ export class PartitionBatches {
       from,
       to,
       entries,
+      source,
       batches: new Map(),
       isUsed: true,
       hasReadAhead: false,
-      wasPassed: to <= floor,
+      wasPassed: to <= this.#floor(),
       batchBytes: 0,
       byteLength: 0,
       forget,
     }
-    this.#stretches.splice(place, 0, stretch)
-    this.#budget.use(
-      stretch,
-      read.reduce((sum, { sizeBytes }) => sum + sizeBytes, overheadBytes * entries.length),
-    )
+    this.#stretches.splice(this.#placeOf(from), 0, stretch)
+    this.#budget.use(stretch, byteLength + overheadBytes * entries.length)
   }
 }
 
 /** Returns the memory that decoding added: the index, and the records if they were decompressed or copied. */
-function ownBytesOf({ from, to, records }: ReadyBatch, { payload }: ReadableBatch): number {
+function ownBytesOf({ from, to, records }: ReadyBatch, { payload }: GroupBatch): number {
   if (records === undefined) return 0
   const isShared = records.bytes.buffer === payload.pieces.at(-1)!.buffer
   return 8 * (to - from) + (isShared ? 0 : records.bytes.byteLength)

@@ -131,7 +131,7 @@ export class WindowFiller {
     const from = this.#notMissed.floor
     const batch = this.#context.batches.at(from, this.#reader)
     if (batch === undefined) return 'later'
-    const end = stepEnd(batch, from)
+    const end = batch.isRemoved ? from + 1 : stepEnd(batch, from)
     let offset = from
     for (; offset < end && !this.#window.isFull; offset += 1) {
       if (!this.#notMissed.has(offset)) this.#meet(batch, offset)
@@ -151,7 +151,16 @@ export class WindowFiller {
       const isFailing = failures.all.length >= limits.failingRecordsMax
       probe.reached(isFailing ? 'limit.failing-records' : 'limit.partly-settled-pages')
     }
-    const batch = this.#position < limit ? batches.at(this.#position, this.#reader) : undefined
+    const next = (): ReadyBatch | undefined =>
+      this.#position < limit ? batches.at(this.#position, this.#reader) : undefined
+    let batch = next()
+    if (batch?.isRemoved) {
+      this.#passRemoved(this.#position, batch.to)
+      this.#metTo = batch.to
+      this.#position = passed.nextMissing(batch.to)
+      batch = next()
+      if (batch === undefined || batch.isRemoved) return 'walked'
+    }
     if (batch === undefined) return 'later'
     const end = Math.min(limit, stepEnd(batch, this.#position))
     while (this.#position < end && !this.#window.isFull) {
@@ -164,12 +173,20 @@ export class WindowFiller {
     return 'walked'
   }
 
-  #meet({ from, records }: ReadyBatch, offset: number): void {
+  /** Settles offsets whose records compaction has removed. They count as neither acknowledged nor unhandled. */
+  #passRemoved(from: number, to: number): void {
+    const { writer, group, probe } = this.#context
+    probe.reached('delivery.among-survivors')
+    writer.progressOf(group.id).removed.push([from, to])
+  }
+
+  #meet({ from, records, isRemoved }: ReadyBatch, offset: number): void {
     const context = this.#context
     const overflow = this.#overflow
     if (records === undefined) {
+      if (isRemoved) this.#passRemoved(offset, offset + 1)
       // The whole batch becomes one dead letter, because the record count in its header cannot be verified.
-      if (offset === from) this.#giveUp(offset, undecodable)
+      else if (offset === from) this.#giveUp(offset, undecodable)
       else endUnwanted(context, 'unreadable', offset)
       return
     }
