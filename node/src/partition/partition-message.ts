@@ -14,6 +14,7 @@ import type { Caller } from '../api/caller.ts'
 import type { RecoveredMessage, ReplicaMessage } from '../replication/replica-message.ts'
 import type { ShardId } from '../storage/log/log-entry.ts'
 import type { OpenKafkaTransaction } from './held/kafka-rules.ts'
+import type { Resumption } from './eviction/evictions.ts'
 import type { ScheduleAuthor } from './held/schedule-changes.ts'
 import type { LeaderAddress } from './leader/leader-service.ts'
 import type { LogBrowser } from './leader/log-browser.ts'
@@ -39,6 +40,8 @@ export interface WriteCommand {
   readonly isFlowControlled?: boolean
   /** True if the answer to a resend must say `duplicate`, because the sender passes on the resends of its own client. */
   readonly marksResend?: boolean
+  /** Set for a Kafka producer, which cannot start again at sequence 0 if the partition has forgotten it. */
+  readonly resumption?: Resumption
   respond(result: WriteResult): void
 }
 

@@ -11,7 +11,12 @@ import type { EntryRun } from '../replication/entry-run.ts'
 import type { TellEvent } from '../replication/replica-events.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { RetentionPins } from './delivery/retention-pins.ts'
-import { type Evictions, mayEvictProducers } from './eviction/evictions.ts'
+import {
+  type Evictions,
+  mayEvictProducers,
+  resumedPosition,
+  resumeProducer,
+} from './eviction/evictions.ts'
 import { admitBundle } from './held/bundle-admission.ts'
 import { CompoundDraft } from './held/compound-draft.ts'
 import type { HeldService } from './held/held-service.ts'
@@ -48,6 +53,15 @@ const itemsOf = ({ bundle }: WriteCommand): number => bundle?.records.length ?? 
 
 function marked(resend: WriteCommand): WriteCommand {
   return { ...resend, respond: (result) => resend.respond({ ...result, duplicate: !result.error }) }
+}
+
+/** Lets a Kafka producer continue although it has expired or is unknown. The producer must not be an evicted one. */
+function resumeIfForgotten(write: WriteCommand, admission: BatchAdmission, run: EntryRun): void {
+  const { header, resumption } = write
+  if (resumption === undefined) return
+  const position = resumedPosition(header, resumption, admission.part(producers), run.appendTimeMs)
+  if (position !== undefined && mayEvictProducers(admission))
+    resumeProducer(position, new CompoundDraft(run, admission))
 }
 
 type WriteLeadership = LeaderContext & { readonly held: Pick<HeldService, 'holdForKafka'> }
@@ -167,6 +181,7 @@ export class WriteService implements LeaderService {
     const evicted = position && { position, index: run.nextIndex - 1 }
     if (isAbsent && evicted === undefined && mayEvictProducers(admission))
       this.#evictions.makeRoomForProducer(producerId, new CompoundDraft(run, admission), probe)
+    if (producerId >= 0 && evicted === undefined) resumeIfForgotten(given, admission, run)
     const decision = admission.admit(header, run.appendTimeMs, evicted)
     // The mark tells the Kafka door that a resend matches its original, although the offset is unknown.
     const isMarked = decision.kind === 'duplicate' && (given.marksResend || decision.wasEvicted)

@@ -96,12 +96,8 @@ describe('Produce', () => {
     expect(kafka.produce('t', plain('a')).baseOffset).toBe(0)
   })
 
-  test('only an exact duplicate succeeds, and a new producer begins at sequence 0', () => {
+  test('only an exact duplicate succeeds', () => {
     const { kafka } = start()
-    expect(kafka.produce('t', sequenced('x', 3))).toMatchObject({
-      errorCode: errors.UNKNOWN_PRODUCER_ID,
-      logStartOffset: 0,
-    })
     const offsets = [sequenced('ab', 0), sequenced('c', 2), sequenced('ab', 0)].map(
       (batch) => kafka.produce('t', batch).baseOffset,
     )
@@ -121,10 +117,11 @@ describe('Produce', () => {
       expect(send(sequence)).toBe(errors.NOT_ENOUGH_REPLICAS)
       Object.assign(limits, usualLimits)
     }
-    overloaded(0)
-    expect([1, 2, 3, 4, 5, 0].map(send)).toEqual([19, 19, 19, 19, 59, 0])
+    expect(send(0)).toBe(errors.NONE)
     overloaded(1)
-    expect([2, 1, 3].map(send)).toEqual([19, 0, 45])
+    expect([2, 3, 4, 5, 6, 1].map(send)).toEqual([19, 19, 19, 19, 45, 0])
+    overloaded(2)
+    expect([3, 2, 4].map(send)).toEqual([19, 0, 45])
   })
 
   test('InitProducerId always gives a new id', () => {

@@ -19,7 +19,9 @@ import type { Caller } from '../../api/caller.ts'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { runTask, Signal, type Task, waitFor } from '../../api/task.ts'
+import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
+import type { Resumption } from '../../partition/eviction/evictions.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Steps } from '../../text/steps.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
@@ -32,6 +34,7 @@ import {
   type PartitionsContext,
 } from './partitions.ts'
 import { lookUpTransaction, type TransactionOf } from './transaction-lookup.ts'
+import { noteArrival, noteStored, noteUnknown, streamKey } from './unknown-producers.ts'
 import { WriteWindow } from './write-window.ts'
 
 type Context = PartitionsContext & Needs<'host' | 'peers'>
@@ -117,18 +120,24 @@ function* writeOne(
   const header = validated(write.batch, transactionOf !== undefined)
   if (header instanceof QuorateError)
     return typeof local === 'number' ? failed(local) : refused(header)
+  const resumption = noteArrival(request.caller, write, header) ? 'anywhere' : 'in-sequence'
   const own =
     typeof local === 'number'
       ? failed(local)
-      : yield* append(context, request, local, header, write.batch, transactionOf)
+      : yield* append(context, request, local, header, write.batch, transactionOf, resumption)
+  if (own.errorCode === kafkaErrors.NONE) noteStored(request.caller, write, header)
+  const mayResume =
+    own.errorCode === kafkaErrors.UNKNOWN_PRODUCER_ID && context.cluster.level.has(sizeLevel)
+  if (mayResume) noteUnknown(request.caller, write, header)
   const result = afterEarlierRefusal(request.caller, write, header, own)
   if (typeof local === 'number' || !outOfSequence.has(result.errorCode)) return result
   // Confirm the leadership with a quorum before reporting a sequence error, because a deposed leader may simply lack
   // the producer's latest batches. The same call returns `logStartOffset`, which the Java client needs to recover from
   // UNKNOWN_PRODUCER_ID.
   const start = yield* confirmedPosition(local, 'earliest')
-  return 'error' in start
-    ? failed(kafkaErrors.NOT_LEADER_OR_FOLLOWER)
+  if ('error' in start) return failed(kafkaErrors.NOT_LEADER_OR_FOLLOWER)
+  return mayResume
+    ? { ...result, errorCode: kafkaErrors.NOT_ENOUGH_REPLICAS }
     : { ...result, logStartOffset: start.offset }
 }
 
@@ -148,6 +157,7 @@ function* append(
   sentHeader: BatchHeader,
   sent: Chunks,
   transactionOf: TransactionOf | undefined,
+  resumption: Resumption,
 ): Task<KafkaWritten> {
   const readOnly = writeRefusal(context, local.topic.id)
   if (readOnly !== undefined) return refused(readOnly)
@@ -173,6 +183,7 @@ function* append(
           transaction,
           caller,
           isFlowControlled,
+          resumption,
           respond,
         })
       )
@@ -241,15 +252,16 @@ const outOfSequence: ReadonlySet<number> = new Set([
  */
 function afterEarlierRefusal(
   caller: Caller,
-  { topic, partition }: KafkaWrite,
-  { producerId, producerEpoch, baseSequence }: BatchHeader,
+  write: KafkaWrite,
+  header: BatchHeader,
   result: KafkaWritten,
 ): KafkaWritten {
+  const { producerId, baseSequence } = header
   const isRetriable = retriable.has(result.errorCode)
   if (producerId < 0 || (!isRetriable && !refusedBatches.get(caller)?.size)) return result
   const batches = refusedBatches.get(caller) ?? new Map<string, RefusedBatch>()
   refusedBatches.set(caller, batches)
-  const key = [producerId, producerEpoch, partition, topic.name.slice(0, 256)].join(' ')
+  const key = streamKey(write, header)
   const earlier = batches.get(key)
   if (isRetriable) {
     batches.delete(key)

@@ -2,6 +2,7 @@
 // logs each of these moves, so replicas need not agree on the limits. An evicted producer keeps its epoch and its
 // sequence numbers (../parts/evicted-producers.ts), and loses only the offsets of its latest batches.
 
+import type { BatchHeader } from '@quorate/protocol'
 import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
@@ -40,6 +41,40 @@ export function mayEvictProducers(admission: BatchAdmission): boolean {
 function idleProducer(table: ProducerTable, logTimeMs: number): ProducerPosition | undefined {
   const oldest = table.oldest(logTimeMs)
   return oldest !== undefined && oldest.silentMs > crowdedSilenceMs ? oldest.position : undefined
+}
+
+/**
+ * Says where a producer may continue if it has expired or is unknown.
+ * - `in-sequence`: after its last batch, if the table still has its expired row.
+ * - `anywhere`: also at the sequence number of this batch, which the sender knows to be the producer's oldest
+ *   unacknowledged one (handlers/kafka/unknown-producers.ts).
+ */
+export type Resumption = 'in-sequence' | 'anywhere'
+
+/** Returns the position at which the producer of a batch must be put into the table, or undefined if it needs none. */
+export function resumedPosition(
+  header: BatchHeader,
+  resumption: Resumption,
+  table: ProducerTable,
+  logTimeMs: number,
+): ProducerPosition | undefined {
+  const { producerId, producerEpoch, baseSequence } = header
+  // An expired row still recognizes resends. A jump of the clock can make it expire seconds after the last batch.
+  const expired = table.expired(producerId, logTimeMs)
+  if (expired !== undefined || resumption === 'in-sequence') return expired
+  if (baseSequence <= 0 || table.has(producerId)) return undefined
+  const asNewcomer = table.judge({ ...header, baseSequence: 0 }, logTimeMs)
+  if (asNewcomer.kind !== 'next' || asNewcomer.givesUp) return undefined
+  // A row needs a last batch. An empty one matches no resend, so no earlier batch is ever reported as stored.
+  return { producerId, producerEpoch, accepted: baseSequence, counts: [0] }
+}
+
+/** Puts a producer into the table, by evicting and restoring it in one entry. `mayEvictProducers` must be true. */
+export function resumeProducer(position: ProducerPosition, draft: CompoundDraft): void {
+  draft.reserve(0)
+  draft.add({ kind: 'evict-producer', ...position })
+  draft.add({ kind: 'restore-producer', ...position })
+  draft.seal()
 }
 
 /** The evictions at the leaders of one node. */

@@ -154,12 +154,14 @@ export class ProducerTable implements Part<number> {
   oldest(appendTimeMs: number): { position: ProducerPosition; silentMs: number } | undefined {
     const row = this.#producers.oldest()
     if (row === undefined || this.#isExpired(row.value, appendTimeMs)) return undefined
-    const { epoch: producerEpoch, accepted: all, window } = row.value
-    // A sequence that has wrapped stays above the modulus, so that the numbers before the wrap still count as resends.
-    const accepted = Math.min(all, sequenceModulus + (all % sequenceModulus))
-    const counts = window.map(({ count }) => count)
-    const position = { producerId: row.key, producerEpoch, accepted, counts }
+    const position = positionOf(row.key, row.value)
     return { position, silentMs: this.#silentMs(row.value, appendTimeMs) }
+  }
+
+  /** Returns the position of a producer that has expired, but has not been removed from the table yet. */
+  expired(producerId: number, appendTimeMs: number): ProducerPosition | undefined {
+    const known = this.#producers.get(producerId)
+    return known && this.#isExpired(known, appendTimeMs) ? positionOf(producerId, known) : undefined
   }
 
   objection({ entry, header }: PartStep): string | undefined {
@@ -318,6 +320,13 @@ export class ProducerTable implements Part<number> {
       this.#producers.delete(oldest.key)
     }
   }
+}
+
+function positionOf(producerId: number, state: ProducerState): ProducerPosition {
+  const { epoch: producerEpoch, accepted: all, window } = state
+  // A sequence that has wrapped stays above the modulus, so that the numbers before the wrap still count as resends.
+  const accepted = Math.min(all, sequenceModulus + (all % sequenceModulus))
+  return { producerId, producerEpoch, accepted, counts: window.map(({ count }) => count) }
 }
 
 /**
