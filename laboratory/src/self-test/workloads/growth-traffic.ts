@@ -326,6 +326,9 @@ export class GrowthTraffic {
     send.outcome =
       error === undefined ? 'acked' : error.outcome === 'not-applied' ? error.outcome : 'unknown'
     this.#count(`${kind} ${send.outcome}`)
+    // A partition rightly refuses a deadline that was set before its clock jumped back.
+    const hasWrongClocks = this.#cluster.plan.steps.some(({ fault }) => /^\w+-clock$/.test(fault))
+    if (hasWrongClocks && error?.message.includes('check the clocks')) return
     if (error !== undefined && unexpected.test(error.code))
       this.#cluster.alarms.push(`a send to the growing topic fails: ${error.message}`)
   }
