@@ -98,6 +98,18 @@ describe.each(['PLAIN', scram, 'SCRAM-SHA-512'])('%s', (mechanism) => {
     },
   )
 
+  test('logs in a client that takes half a minute for each step', () => {
+    const rig = new DoorRig('locked')
+    const link = rig.connect()
+    const ask = link.ask.bind(link)
+    link.ask = (...request) => {
+      rig.pass(30_000)
+      return ask(...request)
+    }
+    expect(link.ask('ApiVersions', 3, {})?.errorCode).toBe(0)
+    expect(logIn(link, mechanism, asAda)).toBe('ok')
+  })
+
   test('accepts both passwords during a rotation, and then closes the connection of the old one', () => {
     const rig = new DoorRig('locked')
     rig.access.change([{ ...ada, credentials: [...ada.credentials, rotatedCredential] }])
@@ -179,7 +191,7 @@ describe('a locked node', () => {
     expect(begin(new DoorRig('locked').connect(), mechanism)(token)).toBe(58)
   })
 
-  test('serves only small ApiVersions and SASL requests before the login, for five seconds', () => {
+  test('serves only small ApiVersions and SASL requests before the login, for ten minutes', () => {
     const rig = new DoorRig('locked')
     const halfway = rig.connect()
     begin(halfway, scram)('n,,n=ada,r=x')
@@ -194,7 +206,7 @@ describe('a locked node', () => {
       errorCode: 33,
       mechanisms: ['PLAIN', scram, 'SCRAM-SHA-512'],
     })
-    rig.pass(6000)
+    rig.pass(601_000)
     const reasons = ['login-refused', 'frame-too-large', 'protocol-error', 'connect-timeout']
     expect(rig.closings).toMatchObject(reasons.map((reason) => ({ reason })))
     expect([rig.started, rig.door.connections]).toEqual([[], 0])

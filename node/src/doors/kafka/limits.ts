@@ -38,7 +38,10 @@ export interface KafkaDoorLimits {
   readonly connectionsMax: number
   /** Connections that wait to log in. At the limit, the node closes the oldest one from the busiest address. */
   readonly loginsWaitingMax: number
-  /** Time that a new connection has for the TLS handshake and, on a locked node, for its login. */
+  /**
+   * Time that a new connection has for the TLS handshake and, on a locked node, for its login. It is long because
+   * Java's consumer takes only one step of the login in each call of `poll`.
+   */
   readonly connectDeadlineMs: number
   /** Time without a request after which the node closes a connection, like Kafka's `connections.max.idle.ms`. */
   readonly idleMs: number
@@ -62,7 +65,7 @@ export const defaultKafkaDoorLimits: KafkaDoorLimits = {
   writeDeadlineMs: 10_000,
   connectionsMax: 10_000,
   loginsWaitingMax: 1024,
-  connectDeadlineMs: 5_000,
+  connectDeadlineMs: 600_000,
   idleMs: 600_000,
   closeDeadlineMs: 2_000,
 }
