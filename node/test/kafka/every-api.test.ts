@@ -139,6 +139,7 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
       return by.request('OffsetForLeaderEpoch', { topics: [{ topic: 'orders', partitions }] })
     }),
   ],
+  DescribeCluster: [reads([], (by) => by.request('DescribeCluster', {}))],
   Metadata: [
     reads([], (by) => by.request('Metadata', {})),
     reads(['describe orders'], (by) => by.topic('orders')),

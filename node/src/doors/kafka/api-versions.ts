@@ -21,7 +21,6 @@ export const unservedApis: Readonly<Record<number, string>> = {
   50: 'DescribeUserScramCredentials',
   51: 'AlterUserScramCredentials',
   55: 'DescribeQuorum',
-  60: 'DescribeCluster',
   61: 'DescribeProducers',
   65: 'DescribeTransactions',
   66: 'ListTransactions',

@@ -1,4 +1,4 @@
-// The adapter of Metadata, with which clients find the brokers and the leader of each partition.
+// The adapters of Metadata and DescribeCluster, with which clients find the brokers and the leader of each partition.
 
 import type { KafkaTopicReference, KafkaTopicRoute } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../../api/kafka-errors.ts'
@@ -24,6 +24,15 @@ export const metadata: KafkaAdapters['Metadata'] = function* (exchange, request)
     brokers: brokers.map(({ brokerId, ...broker }) => ({ nodeId: brokerId, ...broker })),
     topics: topics.map((route) => topicOf(route, exchange.version)),
   }
+}
+
+/** Without this API, Java's client asks for the cluster's authorized operations in a Metadata version that lacks them. */
+export const describeCluster: KafkaAdapters['DescribeCluster'] = function* (exchange) {
+  const body = { topics: [], create: false }
+  const { clusterId, controllerId, brokers } = unwrap(
+    yield* attempt(exchange, 'kafka-metadata', { body }),
+  )
+  return { errorCode: kafkaErrors.NONE, clusterId, controllerId, brokers }
 }
 
 /** Returns each topic of a request once, so that repeating a large topic cannot multiply the size of the response. */

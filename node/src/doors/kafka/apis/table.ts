@@ -2,7 +2,7 @@
 
 import type { KafkaAdapters } from './context.ts'
 import { groupAdapters } from './groups.ts'
-import { metadata } from './metadata.ts'
+import { describeCluster, metadata } from './metadata.ts'
 import { recordAdapters } from './records.ts'
 import { topicAdapters } from './topics.ts'
 import { transactionAdapters } from './transactions.ts'
@@ -10,6 +10,7 @@ import { transactionAdapters } from './transactions.ts'
 export const adapters: KafkaAdapters = {
   ...recordAdapters,
   Metadata: metadata,
+  DescribeCluster: describeCluster,
   ...topicAdapters,
   ...groupAdapters,
   ...transactionAdapters,

@@ -658,6 +658,20 @@ export const messages = {
     }),
     response: struct({ errorCode: int16, throttleTimeMs: int32.or(0), topics: partitionErrors }),
   },
+  DescribeCluster: {
+    key: 60,
+    versions: { min: 0, max: 0, flexible: 0 },
+    request: struct({ includeClusterAuthorizedOperations: bool }),
+    response: struct({
+      throttleTimeMs: int32.or(0),
+      errorCode: int16,
+      errorMessage: string.orNull(),
+      clusterId: string,
+      controllerId: int32,
+      brokers: structs({ brokerId: int32, host: string, port: int32, rack: string.orNull() }),
+      clusterAuthorizedOperations: unknownOperations,
+    }),
+  },
 }
 
 export type ApiName = keyof typeof messages
