@@ -47,6 +47,11 @@ export class NodeLeadership {
   readonly clocks: ClockWatch
   readonly #leading = new Map<ShardKey, KnownLeader>()
   /**
+   * The shards that this node has led or, before a restart, may have led, and whose local replica has seen no leader
+   * since. Without a quorum no election follows, so nothing else tells the peers that their hint is out of date.
+   */
+  readonly #ended = new Map<ShardKey, KnownLeader>()
+  /**
    * The leaderships that this node has won but not yet announced to its peers. They are batched, because there may
    * be many.
    */
@@ -90,9 +95,22 @@ export class NodeLeadership {
   observe(hint: KnownLeader): void {
     const key = shardKey(hint)
     const isHere = hint.node === this.#parts.nodeId
+    this.#noteEnd(key, hint)
     if (isHere) this.#leading.set(key, hint)
     else if (hint.term >= (this.#leading.get(key)?.term ?? 0)) this.#leading.delete(key)
     if (this.#learn(hint) && isHere) this.#tellSoon(hint)
+  }
+
+  #noteEnd(key: ShardKey, hint: KnownLeader): void {
+    // A replica starts as a follower, so it can never lead in the term of its first report.
+    const isFirst = this.table.get(hint) === undefined
+    const term = this.#leading.get(key)?.term ?? (isFirst ? hint.term : 0)
+    if (hint.node !== undefined) this.#ended.delete(key)
+    else if (term > 0 && term <= hint.term) {
+      const ended = { ...hint, term }
+      this.#ended.set(key, ended)
+      this.table.end(this.#parts.nodeId, ended)
+    }
   }
 
   #tellSoon(hint: KnownLeader): void {
@@ -138,6 +156,7 @@ export class NodeLeadership {
         hint.topicId <= machine.applied.index && machine.topicById(hint.topicId) === undefined
       if (!isGone) this.#learn(hint)
     }
+    for (const ended of gossip.ended ?? []) this.table.end(fromNode, ended)
   }
 
   peerUp(node: string): void {
@@ -157,7 +176,8 @@ export class NodeLeadership {
   /**
    * Sends each peer this node's time. It is called periodically, and because gossip may be lost, it also reminds the
    * next `fewPeers` peers of the shards that this node leads and that have no replica on that peer. Peers with a
-   * replica need no reminder, because they learn the leader from Raft.
+   * replica need no reminder, because they learn the leader from Raft. A reminder also lists the leaderships that have
+   * ended without a successor.
    */
   tellTime(): void {
     const machine = this.#parts.machine
@@ -165,11 +185,13 @@ export class NodeLeadership {
     const first = this.#nextReminded < peers.length ? this.#nextReminded : 0
     const reminded = new Set([...peers.slice(first), ...peers.slice(0, first)].slice(0, fewPeers))
     this.#nextReminded = peers.length > fewPeers ? (first + fewPeers) % peers.length : 0
+    const tellsEnds = this.#ended.size > 0 && this.#parts.level.has(sizeLevel)
+    const ended = tellsEnds ? [...this.#ended.values()] : undefined
     for (const peer of peers) {
       const lacksReplica = (hint: KnownLeader): boolean =>
         machine.membersOf(hint)?.every(({ nodeId }) => nodeId !== peer) ?? false
       const reminders = reminded.has(peer) ? [...this.#leading.values()].filter(lacksReplica) : []
-      this.#tell([peer], [...this.#news, ...reminders])
+      this.#tell([peer], [...this.#news, ...reminders], reminded.has(peer) ? ended : undefined)
     }
     this.#news = []
   }
@@ -177,6 +199,7 @@ export class NodeLeadership {
   /** Forgets the leadership of a shard whose local replica has stopped permanently. */
   dropped(shard: ShardId): void {
     this.#leading.delete(shardKey(shard))
+    this.#ended.delete(shardKey(shard))
     this.table.forgetElection(shard)
   }
 
@@ -204,11 +227,12 @@ export class NodeLeadership {
     return true
   }
 
-  #tell(peers: Iterable<string>, hints: readonly KnownLeader[]): void {
+  #tell(peers: Iterable<string>, hints: readonly KnownLeader[], ended?: KnownLeader[]): void {
     const { level, nodeId, shared } = this.#parts
     const accessIndex = this.#parts.access.announcedIndex
     const bytes = encodeGossip({
       hints,
+      ended,
       wallMs: this.#clock.wallMs(),
       reachedMs: this.clocks.reachedMs(),
       diskFull: this.#parts.shared.fullDisks.isFull(this.#parts.nodeId) || undefined,

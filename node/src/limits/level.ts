@@ -59,6 +59,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   A data directory has the file `last-start`.
  *   Nodes exchange the items `nodeHeartbeat` and `nodeHeartbeatReply`, which let idle shards rest. A follower's
  *   replies may have the flag `replaying`.
+ *   Gossip may list the leaderships that have `ended`.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

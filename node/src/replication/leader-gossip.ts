@@ -31,6 +31,8 @@ const hintSchema = s.verbatim(
 
 const gossipSchema = s.inline({
   hints: s.list(s.lenient(hintSchema)),
+  /** The shards without a leader, each with a term up to which the sender leads it no more. It needs feature level 8. */
+  ended: s.optionalOrUndefined(s.lenient(s.list(hintSchema))),
   /** The sender's wall clock. */
   wallMs: s.integer,
   /** The time that the sender knows the cluster to have reached. It is present only while clocks disagree. */

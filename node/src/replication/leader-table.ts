@@ -13,6 +13,8 @@ export interface KnownLeader {
 }
 
 export class LeaderTable {
+  /** The hints whose leader has said that it no longer leads. */
+  readonly #ended = new WeakSet<KnownLeader>()
   /** The hints, keyed by topic id and then by partition. */
   readonly #topics = new Map<number, Map<number, KnownLeader>>()
 
@@ -35,6 +37,22 @@ export class LeaderTable {
 
   get({ topicId, partition }: ShardId): KnownLeader | undefined {
     return this.#topics.get(topicId)?.get(partition)
+  }
+
+  /**
+   * Works like `get`, but names no leader that has stepped down. Reports use it. Requests go to the leader that `get`
+   * names, because that node is the first to know its successor.
+   */
+  current(shard: ShardId): KnownLeader | undefined {
+    const known = this.get(shard)
+    if (known === undefined || !this.#ended.has(known)) return known
+    return { topicId: known.topicId, partition: known.partition, term: known.term }
+  }
+
+  /** Notes that a node does not lead the shard in this term or an earlier one, and never will. */
+  end(node: string, ended: KnownLeader): void {
+    const known = this.get(ended)
+    if (known?.node === node && known.term <= ended.term) this.#ended.add(known)
   }
 
   /**

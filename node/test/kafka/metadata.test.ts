@@ -135,6 +135,46 @@ test('Metadata answers at once throughout the loss of the metadata leader, and e
   cluster.until('the connection is closed', () => lonely.closed, 100)
 })
 
+test.each(['is killed', 'is cut off from the leader', 'stays down after both have crashed'])(
+  'no node names a leader of a partition with two replicas whose follower %s',
+  (fate: string) => {
+    start(5).create('orders', {}, { replicationFactor: 2 })
+    const { leader, replicas } = cluster.client('n1').call('route', 'orders').partitions[0]
+    const follower: string = replicas.find((name: string) => name !== leader)
+    const others = cluster.names.filter((name) => !replicas.includes(name))
+    const hasLeader = (name: string): boolean[] => [
+      new TopicsClient(cluster, name).topic('orders').partitions[0]!.leaderId !== -1,
+      cluster.client(name).call('describe', 'orders').partitionStates[0].leader !== null,
+    ]
+    if (fate.includes('cut')) cluster.network.cut(follower, leader)
+    else cluster.crash(follower)
+    if (fate.includes('both')) {
+      cluster.crash(leader)
+      cluster.start(leader)
+    }
+    cluster.pass(7000)
+    expect(others.flatMap(hasLeader)).not.toContain(true)
+    expect(errorIn(new TopicsClient(cluster, leader).topic('orders'))).toBe('LEADER_NOT_AVAILABLE')
+    if (fate.includes('cut')) cluster.network.healAll()
+    else cluster.start(follower)
+    cluster.pass(4000)
+    expect(cluster.names.flatMap(hasLeader)).not.toContain(false)
+  },
+)
+
+test('DescribeCluster agrees with Metadata, and reports the authorized operations as unknown', () => {
+  const client = start(3)
+  const { clusterId, controllerId, brokers } = client.request('Metadata', { topics: [] })
+  const request = { includeClusterAuthorizedOperations: true }
+  expect(client.request('DescribeCluster', request)).toMatchObject({
+    errorCode: 0,
+    clusterId,
+    controllerId,
+    brokers: brokers.map(({ nodeId, ...broker }) => ({ brokerId: nodeId, ...broker })),
+    clusterAuthorizedOperations: -(2 ** 31),
+  })
+})
+
 test('a broker that has gone stays listed for several heartbeats of a consumer, and is then left out', () => {
   const client = start(3)
   const { n3, ...others } = brokerIds(client)

@@ -174,7 +174,7 @@ function partitionRoute(
     ids.flatMap((node) => nodes.get(node)?.kafka?.brokerId ?? [])
   const members = membersOf(places).map(({ nodeId }) => nodeId)
   const { node: leader, term = -1 } =
-    cluster.leaders.get({ topicId, partition: places.partition }) ?? {}
+    cluster.leaders.current({ topicId, partition: places.partition }) ?? {}
   // Report no leader if this node is cut off. It does not hear of elections, so the leader that it knows
   // is probably stale.
   const isCutOff = !isMajorityUp(context, members) && !reachesMetadataQuorum(context)

@@ -90,7 +90,7 @@ function descriptionOf(
     ...summaryOf(context, topic),
     partitionStates: topic.partitions.map((places) => {
       const { partition, removing } = places
-      const hint = context.cluster.leaders.get({ topicId: topic.id, partition })
+      const hint = context.cluster.leaders.current({ topicId: topic.id, partition })
       return {
         partition,
         leader: hint?.node ?? null,
