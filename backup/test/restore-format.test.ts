@@ -3,15 +3,18 @@
 import { DiskCrash } from '@quorate/laboratory/simulator/devices/crash-points'
 import { snapshotOf } from '@quorate/laboratory/simulator/devices/disk-snapshot'
 import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
+import { sizeLevel } from '@quorate/node/limits/level'
 import type { ClusterPlan } from '@quorate/node/storage/folder/plan'
 import { formatNode } from '@quorate/node/storage/offline/format'
 import { verifyStorage } from '@quorate/node/storage/offline/verify'
 import { readStoreSync } from '@quorate/node/storage/recovery/recovery'
 import { beforeAll, expect, test } from 'vitest'
 import { TestCluster } from '../../node/test/node/cluster.ts'
+import { MetadataBuilder } from '../../node/test/metadata/metadata-builder.ts'
 import { dataPath } from '../src/files/layout.ts'
 import type { Backup } from '../src/files/reader.ts'
 import { restoreNode } from '../src/restore/restore-node.ts'
+import { restoredMetadata } from '../src/restore/restored-metadata.ts'
 import { restorePlan } from './restore-rig.ts'
 import { takeBackup } from './take-backup.ts'
 
@@ -134,4 +137,18 @@ test('damage in any file of the backup is named', () => {
     file.writeSync(last, sizeBytes - 1)
     file.close()
   }
+})
+
+test('a restore spreads replicas over machines, unless an earlier version has written the plan', () => {
+  const old = new MetadataBuilder(5)
+  old.create('orders', 1, 3)
+  const hosts = ['a', 'a', 'a', 'b', 'c']
+  const nodes = old.plan.nodes.map((node, at) => ({ ...node, address: `${hosts[at]}:${at + 1}` }))
+  const placedAt = (formatVersion: number): string[] => {
+    const times = { cutTimeMs: 1e12, restoreTimeMs: 1e12 }
+    const restored = restoredMetadata(old.machine, { ...old.plan, nodes, formatVersion }, times)
+    return restored.topicByName('orders')!.partitions[0]!.replicas.map(({ nodeId }) => nodeId)
+  }
+  expect(placedAt(sizeLevel)).toEqual(['n1', 'n4', 'n5'])
+  expect(placedAt(sizeLevel - 1)).toEqual(['n1', 'n2', 'n3'])
 })

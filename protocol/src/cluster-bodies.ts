@@ -239,7 +239,8 @@ const statusFields = {
   locked: optional(flag),
   /**
    * Lists the shards that are placed so that they would not survive the loss of one zone. It may be truncated, and
-   * `zoneRisksCount` is the total. Both are absent unless the cluster has recorded a zone for some node.
+   * `zoneRisksCount` is the total. If no node has a zone, each machine counts as one, and `zone` is its host. Both
+   * are then absent unless there are several machines, and one of them has several nodes.
    */
   zoneRisks: optional(list(inline(zoneRiskFields))),
   zoneRisksCount: optional(count),

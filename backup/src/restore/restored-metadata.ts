@@ -6,7 +6,7 @@
 // counter therefore skips ahead.
 
 import { topicIndexes } from '@quorate/node/handlers/common/topic-ids'
-import { reducedTopicsLevel } from '@quorate/node/limits/level'
+import { reducedTopicsLevel, sizeLevel } from '@quorate/node/limits/level'
 import type { GroupFields } from '@quorate/node/metadata/group-table'
 import { initialMetadata } from '@quorate/node/metadata/initial'
 import { MetadataMachine } from '@quorate/node/metadata/machine'
@@ -79,12 +79,14 @@ function placeAfresh(state: MetadataState, old: TopicMetadata): void {
   const replicas = Math.min(replicasBeforeRestore, state.nodes.size)
   // A plan of an earlier feature level was written by a version that did not store this, and must give the same bytes.
   const isReduced = replicas < replicasBeforeRestore && state.level >= reducedTopicsLevel
+  // For the same reason, such a plan ignores the machines of a cluster without zones.
+  const topology = new Topology(state.nodes.values())
   const placed = placeReplicas({
     nodes: [...state.nodes.keys()],
     load: loadByNode(state),
     partitions: topic.partitions.length,
     replicas,
-    topology: new Topology(state.nodes.values()),
+    ...((topology.hasZones || state.level >= sizeLevel) && { topology }),
   })
   const partitions = placed.map((nodeIds, partition) => ({
     partition,

@@ -1,10 +1,11 @@
 // Describes the zones for `quorate cluster status` and `quorate doctor`: which nodes lack one, and which shards would not
 // survive the loss of one. A line starts with `!` if the operator can fix it with the nodes and topics as they are.
 // It starts with `~` if it follows from the number of zones or replicas, so that `--check` does not fail for ever in a
-// cluster that has two zones on purpose.
+// cluster that has two zones on purpose. In a cluster without zones, the lines are about machines instead.
 import type { ClusterStatus } from '@quorate/client'
 import { zonesLevel } from '@quorate/node/limits/level'
 import { counted } from '@quorate/node/text/units'
+import { printable } from './text.ts'
 
 type ZoneRisk = NonNullable<ClusterStatus['zoneRisks']>[number]
 
@@ -17,11 +18,13 @@ const remedies: Readonly<Record<ZoneRisk['remedy'], readonly [mark: string, advi
   'add-zones': ['~', 'run nodes in at least three zones'],
 }
 
-/** Returns no lines for a cluster without zones. */
+const addMachines = 'run nodes on at least three machines'
+
 export function zoneLines(status: ClusterStatus): string[] {
   const { nodes, leaving, level = 1, zoneRisks = [], zoneRisksCount = 0 } = status
-  if (nodes.every(({ zone }) => zone === undefined)) return []
-  if (level < zonesLevel)
+  const hasZones = nodes.some(({ zone }) => zone !== undefined)
+  const domain = hasZones ? 'zone' : 'machine'
+  if (hasZones && level < zonesLevel)
     return [`~ zones take effect when the cluster reaches feature level ${zonesLevel}`]
   // A node that is down may be a new one, which reports its zone when it first starts.
   const lacking = nodes
@@ -29,23 +32,23 @@ export function zoneLines(status: ClusterStatus): string[] {
     .map(({ node }) => node)
   const unlisted = zoneRisksCount - zoneRisks.length
   return [
-    ...(lacking.length === 0
+    ...(!hasZones || lacking.length === 0
       ? []
       : [`! no zone is set for ${lacking.join(', ')}; start every node with --zone`]),
     ...[...Map.groupBy(zoneRisks, ({ remedy }) => remedy)].map(([remedy, risks]) => {
       const [mark, advice] = remedies[remedy]
-      return `${mark} ${risksText(risks)}; ${advice}`
+      return `${mark} ${risksText(risks, domain)}; ${!hasZones && remedy === 'add-zones' ? addMachines : advice}`
     }),
     ...(unlisted > 0
-      ? [`~ and ${counted(unlisted, 'more partition')} would not survive the loss of a zone`]
+      ? [`~ and ${counted(unlisted, 'more partition')} would not survive the loss of a ${domain}`]
       : []),
   ]
 }
 
-function risksText(risks: readonly ZoneRisk[]): string {
+function risksText(risks: readonly ZoneRisk[], domain: string): string {
   const names = risks.slice(0, namesMax).map(({ topic, partition, zone }) => {
-    return `${topic === null ? 'metadata' : `${topic}/${partition}`} (zone ${zone})`
+    return `${topic === null ? 'metadata' : `${topic}/${partition}`} (${domain} ${printable(zone)})`
   })
   const more = risks.length > names.length ? ` and ${risks.length - names.length} more` : ''
-  return `${counted(risks.length, 'shard')} would not survive the loss of a zone: ${names.join(', ')}${more}`
+  return `${counted(risks.length, 'shard')} would not survive the loss of a ${domain}: ${names.join(', ')}${more}`
 }

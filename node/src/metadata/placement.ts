@@ -1,5 +1,5 @@
-// Decides where the replicas of new partitions go. Each partition is spread over the zones and machines, if the cluster
-// has zones. As far as that allows, the topic's replicas and preferred leaders are spread over the nodes so that their
+// Decides where the replicas of new partitions go. Each partition is spread over the zones and machines.
+// As far as that allows, the topic's replicas and preferred leaders are spread over the nodes so that their
 // counts differ by at most one. Any remainder goes to the nodes with the lowest load from all topics. The function is
 // pure and deterministic. The metadata leader calls it once and puts the result into its command.
 import { SwapGraph } from './swap-graph.ts'
@@ -67,14 +67,14 @@ function chooseSets(input: PlacementInput, candidates: readonly Candidate[]): Ca
   const emptiestFirst = () => candidates.toSorted(byReplicas).map(({ nodeId }) => nodeId)
   const sets: string[][] = []
   for (let partition = 0; partition < partitions; partition++) {
-    const chosen = topology?.hasZones
+    const chosen = topology?.hasDomains
       ? topology.pick(replicas, [], emptiestFirst())
       : emptiestFirst().slice(0, replicas)
     for (const nodeId of chosen) count(nodeId, 1)
     sets.push(chosen)
   }
   // With zones, choosing for one partition at a time can leave the nodes less even than they could be.
-  const graph = topology?.hasZones ? new SwapGraph(topology, emptiestFirst(), sets) : undefined
+  const graph = topology?.hasDomains ? new SwapGraph(topology, emptiestFirst(), sets) : undefined
   while (graph !== undefined) {
     const swap = graph.next(new Map(candidates.map((each) => [each.nodeId, each.replicas])))
     if (swap === undefined) break

@@ -165,12 +165,14 @@ function wantedVoters(state: MetadataState, isUp: Up): string[] | undefined {
 
 /**
  * Returns the number of metadata voters. It is three instead of five if only three can survive the loss of a zone, as
- * with zones of four, one and one nodes. Nodes without a zone are left out, because a node that was just added has not
- * reported its zone yet.
+ * with zones of four, one and one nodes. In a cluster with zones, nodes without one are left out, because a node that
+ * was just added has not reported its zone yet.
  */
 function voterCount(state: MetadataState, topology: Topology): number {
   const staying = stayingNodes(state)
-  const zoned = staying.filter((nodeId) => state.nodes.get(nodeId)?.zone !== undefined)
+  const zoned = staying.filter(
+    (nodeId) => !topology.hasZones || state.nodes.get(nodeId)?.zone !== undefined,
+  )
   const isThreeSafer =
     zoned.length >= 5 && !topology.canSurvive(5, zoned) && topology.canSurvive(3, zoned)
   return isThreeSafer ? 3 : votersAmong(staying.length)

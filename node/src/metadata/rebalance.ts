@@ -1,6 +1,6 @@
 // Computes the replica moves and changes of preferred leaders that balance the cluster, so that any two nodes differ by
 // at most one replica and one preferred leader. Each move takes a replica to a node that has at least two fewer, which
-// keeps the number of moves minimal. In a cluster with zones, every partition is first spread as well as possible, and
+// keeps the number of moves minimal. Every partition is first spread over zones and machines as well as possible, and
 // the nodes are then balanced only as far as that spread allows. The function is pure and deterministic. planner.ts and
 // the dry run of `cluster rebalance` use it.
 import { isInFlight } from '../replication/places.ts'
@@ -44,7 +44,7 @@ export function rebalance(
   const layouts = layoutsOf(state)
   const targets = staying.filter(isUp)
   const topology = new Topology(state.nodes.values())
-  if (topology.hasZones) moveInZones(state, topology, layouts, { staying, targets, max })
+  if (topology.hasDomains) moveInZones(state, topology, layouts, { staying, targets, max })
   else {
     for (let moved = 0; moved < max; moved++) {
       if (!moveOne(state, layouts, staying, targets)) break

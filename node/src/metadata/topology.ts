@@ -1,7 +1,7 @@
 // Says which nodes can fail together, and picks nodes that do not. Nodes share a failure domain if they are in the same
 // zone, and a smaller one if they are also on the same machine, which is the host of their address. Everything that
-// places replicas or metadata voters asks this class. In a cluster without zones no two nodes share a domain, so every
-// choice follows the caller's order alone.
+// places replicas or metadata voters asks this class. In a cluster without zones, each machine counts as a zone.
+import { isLoopback } from '../text/address.ts'
 
 export interface LocatedNode {
   readonly nodeId: string
@@ -24,18 +24,36 @@ interface Domains {
 /** The cost of two replicas in one zone. It outweighs any number of shared machines, which cost 1 for each pair. */
 const sameZoneCost = 100
 
+/** Restores repeat the placement of earlier versions in clusters with zones, so this must not change. */
+function hostOf(address: string): string {
+  return address.replace(/:\d+$/, '').toLowerCase()
+}
+
+/** Returns the name of the machine at an address. All loopback addresses lead to the same one. */
+export function machineOf(address: string): string {
+  const host = hostOf(address).replace(/^\[|[\].]$/g, '')
+  return isLoopback(host) ? 'localhost' : host
+}
+
 export class Topology {
   /** True if at least one node has a zone. */
   readonly hasZones: boolean
+  /**
+   * True if the choice of nodes can affect what survives a failure. That needs zones, or else several machines of which
+   * one has several nodes. If it is false, every choice follows the caller's order alone.
+   */
+  readonly hasDomains: boolean
   readonly #domains = new Map<string, Domains>()
 
   constructor(nodes: Iterable<LocatedNode>) {
     const all = [...nodes]
     this.hasZones = all.some(({ zone }) => zone !== undefined)
-    if (!this.hasZones) return
+    const machines = new Set(all.map(({ address }) => machineOf(address))).size
+    this.hasDomains = this.hasZones || (machines > 1 && machines < all.length)
+    if (!this.hasDomains) return
     for (const { nodeId, address, zone } of all) {
       // The zone is part of the machine's name, because two sites may use the same private addresses.
-      const machine = `${zone ?? ''}/${address.replace(/:\d+$/, '').toLowerCase()}`
+      const machine = `${zone ?? ''}/${this.hasZones ? hostOf(address) : machineOf(address)}`
       this.#domains.set(nodeId, { outer: zone ?? machine, machine })
     }
   }

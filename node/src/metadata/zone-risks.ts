@@ -4,23 +4,29 @@ import type { ClusterStatus } from '@quorate/protocol'
 import type { ReplicaPlace } from '../replication/places.ts'
 import { stayingNodes } from './execute-nodes.ts'
 import type { MetadataState } from './state.ts'
-import { Topology } from './topology.ts'
+import { machineOf, Topology } from './topology.ts'
 
 type ZoneRisk = NonNullable<ClusterStatus['zoneRisks']>[number]
 
 /**
- * Returns the shards at risk, or undefined if no node has a zone. Those that rebalancing would fix come first, so that
- * a truncated list still has them.
+ * Returns the shards at risk, or undefined if the nodes have no failure domains. Without zones, it judges the loss of a
+ * machine. The shards that rebalancing would fix come first, so that a truncated list still has them.
  */
 export function zoneRisks(state: MetadataState): ZoneRisk[] | undefined {
   const topology = new Topology(state.nodes.values())
-  if (!topology.hasZones) return undefined
+  if (!topology.hasDomains) return undefined
+  const domains = new Map(
+    [...state.nodes].map(([id, { zone, address }]) => [
+      id,
+      topology.hasZones ? zone : machineOf(address),
+    ]),
+  )
   const staying = stayingNodes(state)
   const survivable = [3, 4, 5].filter((count) => topology.canSurvive(count, staying))
   const risks: ZoneRisk[] = []
   const check = (topic: string | null, partition: number, places: readonly ReplicaPlace[]) => {
     const voters = places.length
-    const zones = places.map(({ nodeId }) => state.nodes.get(nodeId)?.zone)
+    const zones = places.map(({ nodeId }) => domains.get(nodeId))
     const countIn = (zone: string) => zones.filter((each) => each === zone).length
     const zone = zones.find((each) => each !== undefined && 2 * countIn(each) >= voters)
     if (zone === undefined) return

@@ -174,7 +174,7 @@ describe('moving a partition', () => {
 describe('rebalance', () => {
   test('tells what would move, and only then does it', () => {
     context.create('t', 8)
-    ask('node-add', undefined, { node: 'n4', incarnation, address: 'h:4' })
+    ask('node-add', undefined, { node: 'n4', incarnation, address: '127.0.0.1:4225' })
     commit()
     const dry = ask('rebalance', undefined, { dryRun: true })
     caughtUp()

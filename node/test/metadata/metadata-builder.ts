@@ -85,7 +85,8 @@ export class MetadataBuilder {
   }
 
   addNode(nodeId: string, incarnation = 'a000000000000001'): MetadataResult {
-    const address = `${nodeId}:4222`
+    // All nodes share one machine, so that placement follows the load alone.
+    const address = `127.0.0.1:${4221 + Number(nodeId.slice(1))}`
     const requestId = this.requestId()
     return this.request({ kind: 'add-node', requestId, nodeId, incarnation, address })
   }

@@ -1,4 +1,6 @@
 // Compares placement, the planner and rebalancing in clusters with zones against a search of all possibilities.
+import { zoneLines } from '@quorate/cli/common/zone-lines'
+import type { ClusterStatus } from '@quorate/protocol'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { limits } from '../../src/limits/limits.ts'
@@ -6,6 +8,7 @@ import { stayingNodes } from '../../src/metadata/execute-nodes.ts'
 import { commandFor } from '../../src/metadata/metadata-request.ts'
 import { movesInFlight, nextSteps } from '../../src/metadata/planner.ts'
 import { rebalance } from '../../src/metadata/rebalance.ts'
+import { Topology } from '../../src/metadata/topology.ts'
 import { zoneRisks } from '../../src/metadata/zone-risks.ts'
 import { isInFlight } from '../../src/replication/places.ts'
 import { metadataShard } from '../../src/storage/log/log-entry.ts'
@@ -295,20 +298,53 @@ describe('in a cluster with zones', () => {
   })
 })
 
-test('without zones, it makes no difference which nodes share a machine', () => {
-  fc.assert(
-    fc.property(sites, partitionCounts, replicaCounts, (all, partitions, replicas) => {
-      const [shared, apart] = [all, sitesOf('-'.repeat(all.length))].map((each) => {
-        const cluster = new ZonedCluster(each, { isZoned: false })
+describe('in a cluster without zones', () => {
+  const onMachines = (hosts: readonly number[]): ZonedCluster =>
+    new ZonedCluster(hosts.map((host) => ({ zone: undefined, host })))
+
+  test('a new topic has the best spread over the machines, and keeps it when a node leaves', () => {
+    const hosts = fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 4, maxLength: 7 })
+    fc.assert(
+      fc.property(hosts, partitionCounts, replicaCounts, (all, partitions, replicas) => {
+        const cluster = onMachines(all)
         cluster.create('orders', partitions, replicas)
+        expectBestSpreadAndBalance(cluster)
         cluster.node('remove-node', 'n2')
         cluster.rebalance()
-        return [cluster.sets, cluster.voters]
-      })
-      expect(shared).toEqual(apart)
-    }),
-    { numRuns: 20 },
-  )
+        expectBestSpreadAndBalance(cluster)
+      }),
+      { numRuns: 30 },
+    )
+  })
+
+  test('a majority on one machine is reported, and the planner and a rebalance remove it', () => {
+    const cluster = onMachines([1, 1, 1, 1, 2, 3])
+    const status = () => {
+      const risks = zoneRisks(cluster.machine.state)
+      const nodes = cluster.staying.map((node) => ({ node, up: true }))
+      return { nodes, leaving: [], zoneRisks: risks } as unknown as ClusterStatus
+    }
+    cluster.create('orders', 1, 3)
+    cluster.move('orders', 0, ['n1', 'n2', 'n5'])
+    cluster.settle()
+    expect(cluster.crowding(cluster.voters)).toBe(0)
+    expect(zoneLines(status())).toEqual([
+      '! 1 shard would not survive the loss of a machine: orders/0 (machine host1); run quorate cluster rebalance while all nodes are up',
+    ])
+    cluster.rebalance()
+    expect(zoneLines(status())).toEqual([])
+  })
+
+  test.each([
+    [['a:1', 'b:1', 'c:1'], false],
+    [['a:1', 'a:2', 'a:3'], false],
+    [['127.0.0.1:1', '127.0.0.1:2', 'localhost:3', '[::1]:4'], false],
+    [['a.example:1', 'A.example.:2', 'b:1'], true],
+    [['[fd00::1]:1', '[fd00::1]:2', '[fd00::2]:1'], true],
+  ])('machines matter for the addresses %j: %s', (addresses, matter) => {
+    const nodes = addresses.map((address) => ({ nodeId: address, address }))
+    expect(new Topology(nodes).hasDomains).toBe(matter)
+  })
 })
 
 describe('the zone of a node', () => {

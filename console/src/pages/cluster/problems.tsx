@@ -76,17 +76,19 @@ function limitProblems({ nodes }: ClusterStatus): Problem[] {
 /** Warns only of what the present nodes and topics can fix. The cluster page lists every log that is at risk. */
 function zoneProblems({ nodes, leaving, zoneRisks }: ClusterStatus): Problem[] {
   if (zoneRisks === undefined) return []
+  const domain = nodes.some(({ zone }) => zone !== undefined) ? 'zone' : 'machine'
   const lacking = nodes
     .filter(({ node, up, zone }) => up && !zone && !leaving.some((each) => each.node === node))
     .map(({ node }) => node)
   const needs = (remedy: string): boolean => zoneRisks.some((risk) => risk.remedy === remedy)
   const texts = [
-    lacking.length > 0 &&
+    domain === 'zone' &&
+      lacking.length > 0 &&
       `No zone is set for ${lacking.join(' and ')}. Start every node with --zone.`,
     needs('start-nodes') &&
-      'The metadata log would not survive the loss of a zone. Start the nodes that are down.',
+      `The metadata log would not survive the loss of a ${domain}. Start the nodes that are down.`,
     needs('rebalance') &&
-      'Some partitions would not survive the loss of a zone. Rebalance the cluster.',
+      `Some partitions would not survive the loss of a ${domain}. Rebalance the cluster.`,
   ]
   return texts.flatMap((text) => (text ? { tone: 'warning', text } : []))
 }

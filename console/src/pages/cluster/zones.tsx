@@ -1,4 +1,5 @@
-// Shows the zones with their nodes, and the logs that would not survive the loss of one zone.
+// Shows the zones with their nodes, and the logs that would not survive the loss of one zone. In a cluster without
+// zones, it shows the logs that would not survive the loss of one machine.
 import type { ClusterStatus } from '@quorate/protocol'
 import type { VNode } from 'preact'
 import { counted } from '../../text/format.ts'
@@ -24,6 +25,10 @@ export function Zones({ status }: { status: ClusterStatus }): VNode | null {
   const { nodes, zoneRisks, zoneRisksCount = 0 } = status
   if (zoneRisks === undefined) return null
   const zones = [...new Set(nodes.flatMap(({ zone }) => zone ?? []))].sort()
+  if (zones.length === 0)
+    return zoneRisksCount > 0 ? (
+      <Risks risks={zoneRisks} count={zoneRisksCount} domain="machine" />
+    ) : null
   const nodesIn = (zone: string): string[] =>
     nodes.filter((each) => each.zone === zone).map(({ node }) => node)
   return (
@@ -47,15 +52,25 @@ export function Zones({ status }: { status: ClusterStatus }): VNode | null {
           ]}
         />
       </Card>
-      {zoneRisksCount > 0 && <Risks risks={zoneRisks} count={zoneRisksCount} />}
+      {zoneRisksCount > 0 && <Risks risks={zoneRisks} count={zoneRisksCount} domain="zone" />}
     </>
   )
 }
 
-function Risks({ risks, count }: { risks: readonly ZoneRisk[]; count: number }): VNode {
+interface RisksProps {
+  readonly risks: readonly ZoneRisk[]
+  readonly count: number
+  readonly domain: 'zone' | 'machine'
+}
+
+function Risks({ risks, count, domain }: RisksProps): VNode {
+  const isZone = domain === 'zone'
+  const remedies = isZone
+    ? advice
+    : { ...advice, 'add-zones': 'Run nodes on at least three machines.' }
   const rows = risks.slice(0, risksShown)
   return (
-    <Card title={`${counted(count, 'log')} would not survive the loss of a zone`}>
+    <Card title={`${counted(count, 'log')} would not survive the loss of a ${domain}`}>
       <Table
         label="Logs at risk"
         rows={rows}
@@ -71,9 +86,12 @@ function Risks({ risks, count }: { risks: readonly ZoneRisk[]; count: number }):
             kind: 'number',
             cell: ({ topic, partition }) => (topic === null ? '' : partition),
           },
-          { title: 'Zone', cell: ({ zone }) => <UserText text={zone} /> },
-          { title: 'Voters in the zone', cell: ({ inZone, voters }) => `${inZone} of ${voters}` },
-          { title: 'What to do', kind: 'wide', cell: ({ remedy }) => advice[remedy] },
+          { title: isZone ? 'Zone' : 'Machine', cell: ({ zone }) => <UserText text={zone} /> },
+          {
+            title: isZone ? 'Voters in the zone' : 'Voters on the machine',
+            cell: ({ inZone, voters }) => `${inZone} of ${voters}`,
+          },
+          { title: 'What to do', kind: 'wide', cell: ({ remedy }) => remedies[remedy] },
         ]}
       />
       {count > rows.length && <p class="pad muted">Showing the first {rows.length}.</p>}

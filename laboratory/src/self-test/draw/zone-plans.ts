@@ -1,6 +1,6 @@
 // Generates the fault plans of the kind `sim-zones`. With an odd seed, six nodes in three zones lose each zone in turn,
 // while other faults strike around the start of each outage. With an even seed, a cluster with zones changes its
-// membership under faults, one of which takes a whole zone.
+// membership under faults, one of which takes a whole zone. For a quarter of the seeds, the zones are machines.
 import fc from 'fast-check'
 import type { FaultName } from '../../simulator/plan/fault-table.ts'
 import type { Plan, Step } from '../../simulator/plan/plan.ts'
@@ -86,7 +86,9 @@ function changingPlans(zones: PlanZones): fc.Arbitrary<Plan> {
 }
 
 export function zonePlans(seed: number): fc.Arbitrary<Plan> {
-  return fc.noBias(
+  const plans = fc.noBias(
     seed % 2 === 1 ? outagePlans : changingPlans(layouts[(seed / 2) % layouts.length]!),
   )
+  if (seed % 16 < 12) return plans
+  return plans.map((plan) => ({ ...plan, zones: { ...plan.zones!, asMachines: true } }))
 }

@@ -56,12 +56,17 @@ export class ZoneChecks {
   /** Rebalances the cluster, and waits until it has finished and names no avoidable risk. */
   spread(): boolean {
     // A cluster that was formed at a low feature level may only now reach the level that supports zones.
-    if (!this.#cluster.waitUntil(() => this.#cluster.zones.areRecorded, spreadMs)) return false
+    const { plan, zones } = this.#cluster
+    const asMachines = plan.zones?.asMachines === true
+    if (!this.#cluster.waitUntil(() => asMachines || zones.areRecorded, spreadMs)) return false
     const { reader } = this.#workload
     let isSpread = false
     const check = (): void =>
       reader.call<ClusterStatus>('status', undefined, undefined, askOptions, (status) => {
-        isSpread = status !== undefined && isSettledAndSpread(status)
+        // The status lists no risks if each machine has only one node.
+        isSpread =
+          status !== undefined &&
+          isSettledAndSpread({ ...(asMachines && { zoneRisks: [] }), ...status })
         if (!isSpread) reader.host.setTimer(check, askAgainMs)
       })
     const rebalance = (): void =>

@@ -365,7 +365,11 @@ export class SimulatedCluster implements Aim {
     const disk = new SimulatedDisk({ name, scheduler, random, latencyMinMs, latencyMaxMs })
     this.copies.watch(disk)
     this.ledger.watch(disk)
-    return new SimulatedNode(name, `10.0.0.${number + 1}:4222`, disk, this.#dependencies(number))
+    const { zones } = this.plan
+    const address = zones?.asMachines
+      ? `10.0.0.${zoneOfNode(zones, number) + 1}:${4222 + number}`
+      : `10.0.0.${number + 1}:4222`
+    return new SimulatedNode(name, address, disk, this.#dependencies(number))
   }
 
   /**
@@ -403,7 +407,7 @@ export class SimulatedCluster implements Aim {
         ...this.combined.levelOptions,
         isStrict: this.isStrict,
         ...(this.plan.kafka && { kafka: { listen: this.nodes[number]!.kafkaAddress } }),
-        ...(zones && { zone: `z${zoneOfNode(zones, number)}` }),
+        ...(zones && !zones.asMachines && { zone: `z${zoneOfNode(zones, number)}` }),
       }),
       opened: (disk) => {
         this.copies.opened(disk, `${dataFolder}/wal`)

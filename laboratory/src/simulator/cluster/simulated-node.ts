@@ -69,7 +69,7 @@ export class SimulatedNode {
 
   /** The address at which the node serves Kafka clients, if the fault plan has any. */
   get kafkaAddress(): string {
-    return this.address.replace(/\d+$/, '9092')
+    return this.address.replace(/\d+$/, (port) => String(Number(port) - 4222 + 9092))
   }
 
   /** Whether the node has a process, which may be paused. */

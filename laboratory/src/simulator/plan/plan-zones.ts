@@ -4,6 +4,8 @@ import { type Shape, s } from '@quorate/protocol/private'
 export const zoneFields = {
   count: s.between(1, 5),
   nodesEach: s.between(1, 3),
+  /** Gives the nodes of each zone the same host instead of a zone, as if they ran on one machine. */
+  asMachines: s.optional(s.flag),
 }
 
 /** With zones, the cluster starts with `count` times `nodesEach` nodes, whatever the plan's `nodes` says. */
