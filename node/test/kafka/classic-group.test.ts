@@ -200,6 +200,24 @@ describe('a static member', () => {
     },
   )
 
+  test.each([
+    ['ba', 'Stable'],
+    ['a', 'PreparingRebalance'],
+    ['abc', 'PreparingRebalance'],
+  ])(
+    'that restarts with the topics %s instead of ab leaves its group %s',
+    (topics: string, state: string) => {
+      const subscribing = (names: string, userData: number) => {
+        const list = [...names].flatMap((name) => [0, 1, name.charCodeAt(0)])
+        const metadata = Uint8Array.of(0, 0, 0, 0, 0, names.length, ...list, 0, 0, 0, 1, userData)
+        return { ...instance, protocols: [{ name: 'range', metadata }] }
+      }
+      const { rig } = stable(subscribing('ab', 1))
+      rig.member(subscribing(topics, 2)).join()
+      expect(rig.state).toBe(state)
+    },
+  )
+
   test('stays in the group if it misses a rebalance, and can be removed by its instance id', () => {
     const { rig, follower } = stable({ ...instance, sessionTimeoutMs: 100_000 })
     follower.join(sized(1))

@@ -1,5 +1,5 @@
-// The state machine of one group under Kafka's classic group protocol. It does no IO, and treats subscriptions and
-// assignments as opaque bytes, so it serves eager and cooperative consumers, Streams and Connect alike.
+// The state machine of one group under Kafka's classic group protocol. It does no IO, and passes subscriptions and
+// assignments on unchanged, so it serves eager and cooperative consumers, Streams and Connect alike.
 //
 //   Empty               → PreparingRebalance   A member joins.
 //   PreparingRebalance  → CompletingRebalance  All members have joined, or the rebalance timeout has passed.
@@ -25,6 +25,7 @@ import type {
 import { kafkaErrors } from '../../api/kafka-errors.ts'
 import { limits } from '../../limits/limits.ts'
 import { type AssignedMember, type Generation, memberBytes } from '../parts/kafka-change.ts'
+import { subscribedTopics } from './consumer-protocol.ts'
 import { type LiveMember, MemberSet } from './member-set.ts'
 
 export interface ClassicGroupHost {
@@ -330,15 +331,21 @@ export class ClassicGroup {
 
   /**
    * Gives a restarted static member its new member id, which fences the old one. Unlike in `#rejoin`, changed protocol
-   * metadata causes no rebalance. It lists the partitions that the consumer owns, and so differs after a restart.
+   * metadata causes a rebalance only if it names other topics. It also lists the partitions that the consumer owns, and
+   * so differs after every restart.
    */
   #replace(member: LiveMember, record: AssignedMember, version: number, answer: AnswerJoin): void {
     const { leader, protocolName } = this.#current
     const isLeader = member.record.memberId === leader
+    const hasOtherTopics = this.protocolType === 'consumer' && differInTopics(member.record, record)
     this.#refuseWaiting(member, kafkaErrors.FENCED_INSTANCE_ID)
     this.#members.update(member, record)
     if (isLeader) this.#current = { ...this.#current, leader: record.memberId }
-    if (this.#state !== 'Stable' || this.#members.chooseProtocol(protocolName) !== protocolName) {
+    if (
+      this.#state !== 'Stable' ||
+      hasOtherTopics ||
+      this.#members.chooseProtocol(protocolName) !== protocolName
+    ) {
       this.#logInstance(record)
       this.#awaitRebalance(member, answer)
       return
@@ -554,6 +561,12 @@ function hasSameProtocols(one: KafkaMember, other: KafkaMember): boolean {
     const protocol = other.protocols[at]
     return protocol?.name === name && Buffer.compare(protocol.metadata, metadata) === 0
   })
+}
+
+function differInTopics(one: KafkaMember, other: KafkaMember): boolean {
+  const [before, after] = [subscribedTopics([one]), subscribedTopics([other])]
+  if (before === undefined || after === undefined) return false
+  return before.size !== after.size || [...before].some((topic) => !after.has(topic))
 }
 
 function hasJoined(member: LiveMember): boolean {
