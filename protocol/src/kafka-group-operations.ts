@@ -4,7 +4,7 @@
 import { nothing, theGroup } from './changes.ts'
 import { kafkaLevel } from './feature-levels.ts'
 import { encoded, type Operation } from './operation.ts'
-import { type GroupUse, login, onGroup } from './rights.ts'
+import { type GroupUse, type Invocation, login, onGroup } from './rights.ts'
 
 export interface KafkaOutcome {
   readonly errorCode: number
@@ -126,6 +126,14 @@ function ofCluster<Request, Reply>(meaning: string): Operation<Request, Reply> {
   }
 }
 
+/** Names the static members that an admin tool removes. A consumer that leaves sends its member id, and is not audited. */
+function removedInstances(request: Invocation<readonly KafkaMemberName[]>): string | undefined {
+  const removed = request.body
+    .filter(({ memberId, groupInstanceId }) => memberId === '' && groupInstanceId !== null)
+    .map(({ groupInstanceId }) => `remove member ${JSON.stringify(groupInstanceId)}`)
+  return removed.length === 0 ? undefined : [theGroup(request), ...removed].join(', ')
+}
+
 export const kafkaGroupOperations = {
   'kafka-find-coordinator': ofCluster<
     undefined,
@@ -146,10 +154,13 @@ export const kafkaGroupOperations = {
     'consume',
     "Extends a member's session.",
   ),
-  'kafka-leave-group': ofGroup<readonly KafkaMemberName[], KafkaLeaveReply>(
-    'consume',
-    'Removes members from a group.',
-  ),
+  'kafka-leave-group': {
+    ...ofGroup<readonly KafkaMemberName[], KafkaLeaveReply>(
+      'consume',
+      'Removes members from a group.',
+    ),
+    changes: removedInstances,
+  },
   'kafka-commit-offsets': ofGroup<KafkaCommit, KafkaPartitions<KafkaOutcome>>(
     'consume',
     'Stores offsets. Each topic also needs the right to consume it.',

@@ -75,6 +75,7 @@ export const kafkaRecordOperations = {
   ),
   'kafka-fetch': atLeaders<
     {
+      readonly clientId: string
       readonly partitions: readonly KafkaFetch[]
       readonly maxBytes: number
       readonly waitMs: number

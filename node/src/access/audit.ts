@@ -1,6 +1,6 @@
 // Writes the audit log: who logged in, who was refused, and who changed what. A login or refusal is logged at
 // once, and its repetitions are summed per minute, so that a flood of them cannot fill the disk. Changes are
-// never summed.
+// logged one by one, except for those that a program can make as part of its normal work.
 
 import type { Host } from '@quorate/actors'
 import type { AuditActor } from '../api/caller.ts'
@@ -9,6 +9,20 @@ import type { EventLog } from '../observe/log.ts'
 type SummedEvent = 'audit.login' | 'audit.login-failed' | 'audit.refused'
 type Fields = Readonly<Record<string, string | undefined>>
 
+/** The change of one named value, such as an offset. */
+interface ValueChange {
+  readonly name: string
+  readonly from: string
+  readonly to: string
+}
+
+/** The changes that a connection has repeated in the current period, and that are not logged yet. */
+interface MergedChanges {
+  readonly fields: Fields
+  readonly byName: Map<string, ValueChange>
+  count: number
+}
+
 const periodMs = 60_000
 /** The number of different records per event and period. Further ones are counted together, without their fields. */
 const recordsMax = 1000
@@ -16,6 +30,8 @@ const recordsMax = 1000
 const resourceLengthMax = 300
 /** The record of a change has room for all the grants that one user can gain and lose. */
 const changeLengthMax = 65_536
+/** Merged changes are logged early when they have this many values. That bounds the memory and the length of a record. */
+const mergedValuesMax = 200
 
 export class Audit {
   /** The monotonic time of the last failed login or refusal, if there has been one. */
@@ -29,6 +45,7 @@ export class Audit {
   readonly #host: Pick<Host, 'monotonicMs' | 'setTimer'>
   /** The records of the current period, each with the number of repetitions that have not been logged. */
   readonly #seen = new Map<SummedEvent, Map<string, { fields: Fields; repeated: number }>>()
+  readonly #merged = new Map<string, MergedChanges>()
 
   constructor(log: EventLog, host: Pick<Host, 'monotonicMs' | 'setTimer'>) {
     this.#log = log
@@ -59,8 +76,37 @@ export class Audit {
     this.#log.info('audit.change', { ...fieldsOf(actor), verb, resource: shortened, outcome })
   }
 
+  /**
+   * Logs a connection's first change of a resource at once. Its further changes in this period become one record, which
+   * has the first and the last state of each value.
+   */
+  frequentChange(
+    actor: AuditActor,
+    verb: string,
+    resource: string,
+    changes: readonly ValueChange[],
+    outcome: string,
+  ): void {
+    this.#beginPeriod()
+    const key = JSON.stringify([actor.peer, actor.login?.user, verb, resource, outcome])
+    const known = this.#merged.get(key)
+    const fields = { ...fieldsOf(actor), verb, resource, outcome }
+    const merged = known ?? { fields, byName: new Map<string, ValueChange>(), count: 0 }
+    merged.count += 1
+    for (const change of changes) {
+      const { from } = merged.byName.get(change.name) ?? change
+      merged.byName.set(change.name, { ...change, from })
+      if (merged.byName.size >= mergedValuesMax) this.#logMerged(merged)
+    }
+    if (known !== undefined) return
+    this.#logMerged(merged)
+    if (this.#merged.size < recordsMax) this.#merged.set(key, merged)
+  }
+
   /** Logs the repetitions of the current period, and ends it. */
   flush(): void {
+    for (const merged of this.#merged.values()) this.#logMerged(merged)
+    this.#merged.clear()
     for (const [event, records] of this.#seen) {
       for (const { fields, repeated } of records.values()) {
         if (repeated > 0) this.#log.info(event, { ...fields, count: repeated })
@@ -69,9 +115,27 @@ export class Audit {
     this.#seen.clear()
   }
 
+  #beginPeriod(): void {
+    if (this.#seen.size === 0 && this.#merged.size === 0)
+      this.#host.setTimer(() => this.flush(), periodMs)
+  }
+
+  #logMerged(merged: MergedChanges): void {
+    const { fields, byName, count } = merged
+    if (byName.size === 0) return
+    const texts = Array.from(
+      byName.values(),
+      ({ name, from, to }) => `${name} from ${from} to ${to}`,
+    )
+    const resource = [fields['resource'], ...texts].join(', ')
+    this.#log.info('audit.change', { ...fields, resource, ...(count > 1 && { count }) })
+    byName.clear()
+    merged.count = 0
+  }
+
   #sum(event: SummedEvent, fields: Fields): void {
     this.counts[event] += 1
-    if (this.#seen.size === 0) this.#host.setTimer(() => this.flush(), periodMs)
+    this.#beginPeriod()
     const records = this.#seen.get(event) ?? new Map()
     this.#seen.set(event, records)
     const key = JSON.stringify(fields)

@@ -36,7 +36,7 @@ export function registerGroupMetrics(metrics: Metrics, sources: GroupMetricSourc
   )
   const all = metrics.onceInScrape(() => {
     const groupIds = new Set(tallies().map(({ groupId }) => groupId))
-    // Partitions in which a Kafka group has never committed are left out, because its position there is unknown.
+    // Partitions that a Kafka group has neither committed nor fetched are left out, because its position there is unknown.
     const known = [...groups.allLed()].filter(({ mirror }) => mirror?.exists !== false)
     return [...known, ...[...groupIds].flatMap((id) => groups.replaysOf(id) ?? [])]
   })

@@ -5,6 +5,7 @@ import type { ActorRef } from '@quorate/actors'
 import type { Peers } from '../api/peers.ts'
 import { type Task, waitFor } from '../api/task.ts'
 import type { ClusterView, LedShard, MetadataLog, NodeContext } from '../handlers/common/context.ts'
+import { FetchStarts } from '../handlers/common/fetch-starts.ts'
 import { LongPolls } from '../handlers/common/long-polls.ts'
 import { OlderClients } from '../handlers/common/older-clients.ts'
 import { ReportPacer } from '../handlers/common/report-pacer.ts'
@@ -88,6 +89,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     groups,
     longPolls: new LongPolls(),
     olderClients: new OlderClients(),
+    fetchStarts: new FetchStarts(),
     held,
     checks,
     deadLetterIndexes,

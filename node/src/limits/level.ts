@@ -60,6 +60,8 @@ import { firstLevel } from '@quorate/protocol/private'
  *   Nodes exchange the items `nodeHeartbeat` and `nodeHeartbeatReply`, which let idle shards rest. A follower's
  *   replies may have the flag `replaying`.
  *   Gossip may list the leaderships that have `ended`.
+ *   A Kafka group may be registered for a topic before it commits there. Its cursor then has no `endings`, and the
+ *   mirror's requests have `readers`. A request between nodes asks which topics are deleted.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

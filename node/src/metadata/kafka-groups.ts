@@ -1,5 +1,5 @@
 // The metadata of Kafka consumer groups. Their members and offsets are stored in the topic `$kafka`. The metadata only
-// reserves a group's name, and has a `GroupRecord` for each topic in which the group has committed offsets, so that the
+// reserves a group's name, and has a `GroupRecord` for each topic that the group consumes, so that the
 // partitions can keep cursors for it. The functions do no IO.
 import { kafkaTopicName } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'

@@ -23,6 +23,7 @@ import { MeshPeers } from '../../src/doors/nats/peers.ts'
 import type { ReadonlyHeaders, WireReply, WireRequest } from '../../src/doors/nats/wire.ts'
 import { errorReply, type WireHandler } from '../../src/doors/nats/wire.ts'
 import type { LedShard, NodeContext, OwnStatus } from '../../src/handlers/common/context.ts'
+import { FetchStarts } from '../../src/handlers/common/fetch-starts.ts'
 import { LongPolls } from '../../src/handlers/common/long-polls.ts'
 import { OlderClients } from '../../src/handlers/common/older-clients.ts'
 import { ReportPacer } from '../../src/handlers/common/report-pacer.ts'
@@ -83,6 +84,7 @@ export class FakeNode implements NodeContext {
   kafka = { coordinator: undefined }
   longPolls = new LongPolls()
   olderClients = new OlderClients()
+  fetchStarts = new FetchStarts()
   shares = new TimeShares({ monotonicMs: () => 0, nextTurn: (run) => this.after(0, run) })
   reports = new ReportPacer({ monotonicMs: () => 0, nextTurn: (run) => this.after(0, run) })
   decoder = new BatchDecoder()

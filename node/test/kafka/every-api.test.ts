@@ -79,6 +79,9 @@ const inTransaction = (needs: string[], run: Case['run']): Case => ({
   allowed: 'INVALID_PRODUCER_ID_MAPPING',
 })
 
+/** Each reset commits another offset, because one that changes nothing is not audited. */
+let resets = 0
+
 const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
   Produce: [
     reads(['produce orders'], (by) => {
@@ -199,7 +202,17 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
   SyncGroup: [asMember((by) => by.request('SyncGroup', { ...stranger, assignments: [] }))],
   Heartbeat: [asMember((by) => by.request('Heartbeat', stranger))],
   LeaveGroup: [asMember((by) => by.request('LeaveGroup', { groupId, members: [stranger] }))],
-  OffsetCommit: [reads(['group readers', 'consume orders'], commit)],
+  OffsetCommit: [
+    {
+      needs: ['group readers', 'consume orders'],
+      run: (by) => {
+        const partitions = [{ partitionIndex: 0, committedOffset: ++resets, committedMetadata: '' }]
+        const moved = [{ name: 'orders', partitions }]
+        return by.request('OffsetCommit', { groupId, memberId: '', topics: moved })
+      },
+      changes: expect.stringMatching(/^group readers, orders\/0 from \w+ to \d+$/),
+    },
+  ],
   OffsetFetch: [
     reads(['describe-group readers', 'describe orders'], (by) =>
       by.request('OffsetFetch', {

@@ -3,6 +3,7 @@
 import { apiSubject, type Diagnosis, type GroupDescription, type Verb } from '@quorate/protocol'
 import { expect, onTestFinished } from 'vitest'
 import { limits } from '../../src/limits/limits.ts'
+import type { Network } from '../../src/mesh/network.ts'
 import { jsonBytes } from '../handlers/fake-node.ts'
 import type { TestClient } from '../node/client.ts'
 import { TestCluster } from '../node/cluster.ts'
@@ -20,6 +21,7 @@ export function changeLimits(changes: Partial<typeof limits>): void {
 export class MixedRig {
   readonly cluster: TestCluster
   readonly topicId: number
+  #memberNetwork: Network | undefined
 
   /** Each of the topic's two partitions starts with ten records. */
   constructor(nodes = 1, options: object = {}) {
@@ -85,6 +87,12 @@ export class MixedRig {
     return new KafkaTestClient(this.cluster, this.coordinator())
   }
 
+  /** Connects from the host on which the members of `join` run. */
+  fromMemberHost(node: string): KafkaTestClient {
+    this.#memberNetwork ??= this.cluster.directProcess().network
+    return new KafkaTestClient(this.cluster, node, this.#memberNetwork)
+  }
+
   /** Commits one offset for each partition from 0 on, and returns the error code. */
   commit(groupId: string, offsets: readonly number[], member: object = {}): number {
     const partitions = offsets.map((committedOffset, partitionIndex) => ({
@@ -104,7 +112,7 @@ export class MixedRig {
 
   /** Adds the only member of a group. It needs no heartbeat for half an hour. */
   join(groupId: string, assignment: Uint8Array = secondPartition) {
-    const client = this.kafka()
+    const client = this.fromMemberHost(this.coordinator())
     const protocols = [{ name: 'range', metadata: new Uint8Array() }]
     const request = {
       groupId,

@@ -9,7 +9,7 @@ import {
 } from '../../src/doors/kafka/wire/messages.ts'
 import { readResponse } from '../../src/doors/kafka/wire/reader.ts'
 import { writeRequest } from '../../src/doors/kafka/wire/writer.ts'
-import type { NetworkLink } from '../../src/mesh/network.ts'
+import type { Network, NetworkLink } from '../../src/mesh/network.ts'
 import type { TestCluster } from '../node/cluster.ts'
 
 export interface PendingResponse<Api extends ApiName> {
@@ -24,12 +24,16 @@ export class KafkaTestClient {
   #input = Buffer.alloc(0)
   #requests = 0
 
-  constructor(cluster: TestCluster, node = 'n1') {
+  /** Each client runs on a host of its own, unless it is given the `network` of another. */
+  constructor(
+    cluster: TestCluster,
+    node = 'n1',
+    network: Network = cluster.directProcess().network,
+  ) {
     this.#cluster = cluster
     const closed = () => {
       this.closed = true
     }
-    const { network } = cluster.directProcess()
     network.connect(
       cluster.node(node).kafkaAddress,
       { data: (chunk) => this.#read(chunk), closed },

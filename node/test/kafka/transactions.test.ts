@@ -47,6 +47,16 @@ describe('a transaction', () => {
     expect(validateBatch(records!)).toEqual({ ...readBatchHeader(records!), attributes: 0 })
   })
 
+  test('does not undo an offset that was committed after it had sent its own', () => {
+    const { brokers, producer } = start()
+    producer.addOffsets()
+    producer.offset(7)
+    const partitions = [{ partitionIndex: 0, committedOffset: 2, committedMetadata: '' }]
+    const reset = { groupId: 'g', memberId: '', topics: [{ name: brokers.topic, partitions }] }
+    brokers.coordinator().request('OffsetCommit', reset)
+    expect([producer.end('commit'), brokers.committed()]).toEqual(['NONE', 2])
+  })
+
   test('holds a repeated batch once, and answers with provisional offsets', () => {
     const { brokers, producer } = start()
     producer.add(0)

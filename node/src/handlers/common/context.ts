@@ -37,6 +37,7 @@ import type { GivenUpNode } from '../../storage/folder/given-up-file.ts'
 import type { Members, PublicPlan } from '../../storage/folder/plan.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Steps } from '../../text/steps.ts'
+import type { FetchStarts } from './fetch-starts.ts'
 import type { LongPolls } from './long-polls.ts'
 import type { OlderClients } from './older-clients.ts'
 import type { ReportPacer } from './report-pacer.ts'
@@ -64,6 +65,7 @@ export interface NodeContext {
   readonly groups: LocalGroups
   readonly longPolls: LongPolls
   readonly olderClients: OlderClients
+  readonly fetchStarts: FetchStarts
   readonly held: NodeHolds
   readonly checks: NodeChecks
   readonly kafka: Readonly<LocalCoordinator>

@@ -51,7 +51,9 @@ export function* findGroup(
 /** Returns the error for a name that is not registered. A Kafka group can have members before it is registered. */
 export function unknownGroup(context: Needs<'metadata'>, detail: string): QuorateError {
   const hasKafkaGroups = kafkaTopicOf(context.metadata().state) !== undefined
-  const hint = hasKafkaGroups ? '; a Kafka group appears only after its first commit' : ''
+  const hint = hasKafkaGroups
+    ? '; a Kafka group appears only once it has been assigned partitions or has committed'
+    : ''
   return new QuorateError('QUORATE_UNKNOWN_GROUP', detail + hint)
 }
 

@@ -11,7 +11,7 @@ import { limits } from '../../limits/limits.ts'
 import type { LogBrowser } from '../../partition/leader/log-browser.ts'
 import type { StoredBatch } from '../../storage/log/compound-entry.ts'
 import { isAllowed } from '../common/authorize.ts'
-import { handlerModule, type ReplyTask } from '../common/context.ts'
+import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import {
   confirmedEnd,
   type LocalPartition,
@@ -21,6 +21,7 @@ import {
   readBatches,
 } from './partitions.ts'
 
+type Context = PartitionsContext & Needs<'fetchStarts' | 'host'>
 type Request = ApiRequest<'kafka-fetch'>
 
 /** A partition that can be read from `offset`, which lies in no gap. */
@@ -52,7 +53,7 @@ const concurrentReadsMax = 4
 /** The code of an overloaded partition. Consumers do not expect it, so such a partition is reported as empty. */
 const overloaded = kafkaErrors.NOT_ENOUGH_REPLICAS
 
-function* handleFetch(context: PartitionsContext, request: Request): ReplyTask<'kafka-fetch'> {
+function* handleFetch(context: Context, request: Request): ReplyTask<'kafka-fetch'> {
   const { maxBytes, waitMs } = request.body
   let sources = yield* openAll(context, request)
   if (waitMs > 0 && sources.length > 0 && !sources.some(hasAnswer)) {
@@ -77,13 +78,20 @@ function* handleFetch(context: PartitionsContext, request: Request): ReplyTask<'
   return results
 }
 
-function* openAll(context: PartitionsContext, request: Request): Task<(Source | number)[]> {
-  const { partitions } = request.body
+function* openAll(context: Context, request: Request): Task<(Source | number)[]> {
+  const { clientId, partitions } = request.body
   const located = yield* context.shares.paced(
     request.caller,
     locate(context, request, 'consume', partitions),
   )
-  return yield* all(located.map((local, index) => open(local, partitions[index]!)))
+  const sources = yield* all(located.map((local, index) => open(local, partitions[index]!)))
+  const nowMs = context.host.monotonicMs()
+  for (const source of sources) {
+    if (typeof source === 'number') continue
+    const shard = { topicId: source.topic.id, partition: source.partition }
+    context.fetchStarts.note(request.caller, clientId, shard, source.offset, nowMs)
+  }
+  return sources
 }
 
 function* open(local: LocalPartition | number, asked: KafkaFetch): Task<Source | number> {

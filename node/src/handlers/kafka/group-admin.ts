@@ -36,9 +36,11 @@ const resetMethod: PeerMethod<ValueOf<typeof resetSchema>, object, AtCoordinator
   reply: s.inline({}),
   serve: servedBy(function* (context, { name, topicId, offsets }) {
     const committed = offsets.map((each) => ({ ...each, topicId, leaderEpoch: -1, metadata: '' }))
-    const code = yield* askCoordinator(context, (groups) =>
-      groups.commit(name, noMember, committed),
-    )
+    const code = yield* askCoordinator(context, (groups, transactions) => {
+      const errorCode = groups.commit(name, noMember, committed)
+      if (errorCode === kafkaErrors.NONE) transactions.supersede(name, committed)
+      return errorCode
+    })
     if (code === kafkaErrors.POLICY_VIOLATION)
       throw new QuorateError(
         'QUORATE_GROUPS_FULL',
@@ -86,17 +88,20 @@ const deleteMethod: PeerMethod<{ readonly name: string }, object, AtCoordinator>
 }
 
 /**
- * Deletes the registered Kafka group that has been idle longest, if it has been idle for more than `groupIdleMs`. The
- * reply lists the name of that group, or is empty.
+ * Chooses a Kafka group whose registration the caller may remove. That is one which has members but no offsets, because
+ * it loses nothing. Otherwise it is the group that has been idle longest, if that is more than `groupIdleMs`, and this
+ * method deletes it. The reply lists the name of the group, or is empty.
  */
 const evictMethod: PeerMethod<object, readonly string[], AtCoordinator> = {
   name: 'kafka-group-evict',
   request: s.inline({}),
   reply: s.list(s.text),
   serve: servedBy((context) =>
-    askCoordinator(context, (groups) =>
-      groups.evict(1, (name) => protocolOf(context, name) === 'kafka'),
-    ),
+    askCoordinator(context, (groups) => {
+      const isRegistered = (name: string): boolean => protocolOf(context, name) === 'kafka'
+      const uncommitted = groups.assignedWithoutOffsets().find(isRegistered)
+      return uncommitted === undefined ? groups.evict(1, isRegistered) : [uncommitted]
+    }),
   ),
 }
 

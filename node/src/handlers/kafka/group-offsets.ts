@@ -1,11 +1,10 @@
 // Serves the requests of Kafka clients that commit, fetch and delete a group's offsets. Clients name topics, and the
 // coordinator stores offsets by topic id, so each topic is authorized and looked up here.
 
-import { FieldReader, type PartitionName, QuorateError } from '@quorate/protocol'
+import { type PartitionName, QuorateError } from '@quorate/protocol'
 import {
   groupBy,
   type KafkaCommit,
-  type KafkaMember,
   type KafkaOutcome,
   type KafkaPartitions,
   utf8ByteLength,
@@ -15,6 +14,7 @@ import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { sleep, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { isAddedAfter } from '../../metadata/state.ts'
+import { subscribedTopics } from '../../partition/kafka/consumer-protocol.ts'
 import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
 import type { TransactionDirectory } from '../../partition/kafka/transaction-directory.ts'
 import type { CommittedOffset } from '../../partition/parts/kafka-change.ts'
@@ -24,8 +24,10 @@ import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { groupAtTopic } from '../common/group-lookup.ts'
 import { synchronize } from '../common/metadata.ts'
 import { askCoordinator, whileCoordinating } from './coordinator.ts'
+import { confirmTopics, deletedTopicsMethod } from './current-topics.ts'
 import { makeRoomForGroup } from './group-admin.ts'
 import { nativeOffsets, nativeOffsetsMethod } from './native-offsets.ts'
+import { auditMoves, type OffsetMove } from './offset-audit.ts'
 import { protocolOf, registerKafkaGroup, unregisterKafkaGroup } from './registration.ts'
 import { findKafkaTopic, kafkaNameOf, topicRefusal, visibleKafkaTopic } from './topic-names.ts'
 
@@ -89,7 +91,11 @@ function handleCommit(
   const { group, body } = request
   return commitOffsets(context, request, {
     admit: (groups) => groups.admitCommit(group, body),
-    store: (offsets, groups) => groups.commit(group, body, offsets),
+    store: (offsets, groups, transactions) => {
+      const errorCode = groups.commit(group, body, offsets)
+      if (errorCode === NONE) transactions.supersede(group, offsets)
+      return errorCode
+    },
   })
 }
 
@@ -103,11 +109,12 @@ export function* commitOffsets(
   const isRegistered = ({ name }: { readonly name: string }): boolean =>
     context.metadata().groupOf(group, findKafkaTopic(context, { name })?.id ?? 0)?.protocol ===
     'kafka'
+  // Only a member's commit for a registered topic can do without the metadata log.
+  const known = new Set(body.topics.flatMap(({ name }) => findKafkaTopic(context, { name }) ?? []))
+  const isRoutine = body.generationId >= 0 && body.topics.every(isRegistered)
+  const refresh = isRoutine ? confirmTopics(context, [...known]) : synchronize(context)
+  yield* whileCoordinating(context, refresh)
   const isFirst = !body.topics.every(isRegistered)
-  // Refresh the metadata before a group's first commit for a topic, and before every commit from a non-member. With
-  // stale metadata, an offset for a recreated topic would be stored under the id of the deleted one, and so be lost. A
-  // member's later commits accept that risk, so that they work while the metadata log is unavailable.
-  if (isFirst || body.generationId < 0) yield* whileCoordinating(context, synchronize(context))
   if (protocolOf(context, group) === 'native')
     throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
   const topics = yield* resolve(context, request, 'consume', body.topics)
@@ -128,12 +135,37 @@ export function* commitOffsets(
     // Drop the commit if the client has disconnected meanwhile. It could overwrite newer offsets that the client has
     // committed on another connection.
     if (request.caller.closed) throw new QuorateError('QUORATE_TIMEOUT')
-    errorCode = yield* askCoordinator(context, (groups, transactions) =>
-      store(offsets, groups, transactions),
-    )
+    errorCode = yield* storeAndAudit(context, request, offsets, store)
   }
   for (const each of withoutError(topics)) each.errorCode = errorCode
   return topics
+}
+
+/** Stores the offsets, and audits those that a client from outside the group has moved. Returns a Kafka error code. */
+function* storeAndAudit(
+  context: Context,
+  request: AnyRequest & { readonly body: KafkaCommit },
+  offsets: readonly CommittedOffset[],
+  store: OffsetStore['store'],
+): Task<number> {
+  const isAudited = request.body.generationId < 0 && context.guard.auditsRights(request.caller)
+  let moves: readonly OffsetMove[] = []
+  let outcome = 'QUORATE_UNKNOWN_OUTCOME'
+  try {
+    const errorCode = yield* askCoordinator(context, (groups, transactions) => {
+      const asked = (isAudited ? offsets : []).map((to) => ({
+        from: groups.offsetAt(request.group, to)?.offset,
+        to,
+      }))
+      const code = store(offsets, groups, transactions)
+      if (code === NONE) moves = asked.filter(({ from, to }) => from !== to.offset)
+      return code
+    })
+    outcome = 'done'
+    return errorCode
+  } finally {
+    if (moves.length > 0) auditMoves(context, request, moves, outcome)
+  }
 }
 
 function* register(context: Context, group: string, partitions: readonly PartitionName[]): Task {
@@ -151,16 +183,18 @@ function* handleFetch(
   yield* whileCoordinating(context, synchronize(context))
   const asked = body.topics && (yield* resolve(context, request, 'describe', body.topics))
   let unstable = new Map<string, PartitionName>()
+  let committedTopics: ReadonlySet<number> = new Set()
   const found: readonly FoundOffset[] =
     protocolOf(context, group) === 'native'
       ? yield* whileCoordinating(context, nativeOffsets(context, group))
       : yield* askCoordinator(context, (groups, transactions) => {
           if (body.requireStable) unstable = transactions.unstable(group)
+          committedTopics = groups.committedTopics(group)
           return asked
             ? withoutError(asked).flatMap((each) => groups.offsetAt(group, each) ?? [])
             : groups.offsetsOf(group)
         })
-  const all = [...startsInAddedPartitions(context, group), ...found]
+  const all = [...startsInAddedPartitions(context, group, committedTopics), ...found]
   const byKey = new Map<string, FoundOffset>(all.map((each) => [shardKey(each), each]))
   for (const [key, partition] of unstable) byKey.set(key, partition)
   return (asked ?? visiblePartitions(context, request, [...byKey.values()])).map(
@@ -183,13 +217,18 @@ function* handleFetch(
 }
 
 /**
- * Returns offset 0 for each partition that was added to a topic after the group's first commit there. Without an offset,
+ * Returns offset 0 for each partition that was added to a topic in which the group commits. Without an offset,
  * a consumer with `auto.offset.reset=latest` would skip what was sent before it noticed the partition.
  */
-function startsInAddedPartitions(context: Context, group: string): FoundOffset[] {
+function startsInAddedPartitions(
+  context: Context,
+  group: string,
+  committedTopics: ReadonlySet<number>,
+): FoundOffset[] {
   return context
     .metadata()
     .state.groups.ofName(group)
+    .filter(({ topicId }) => committedTopics.has(topicId))
     .flatMap((record) => {
       const { topic } = groupAtTopic(context, record)
       return (topic.growths === undefined ? [] : topic.partitions)
@@ -238,28 +277,11 @@ function* handleDelete(
   return topics
 }
 
-/** Returns the topics to which the members subscribe, or undefined if a subscription is malformed. */
-function subscribedTopics(members: readonly KafkaMember[]): Set<string> | undefined {
-  const topics = new Set<string>()
-  try {
-    for (const { metadata } of members.flatMap(({ protocols }) => protocols)) {
-      // Every version of a subscription begins with its version number and its topics.
-      const fields = new FieldReader(metadata)
-      fields.uint16()
-      for (let left = fields.uint32(); left > 0; left -= 1) topics.add(fields.string())
-    }
-  } catch (error) {
-    if (error instanceof QuorateError) return undefined
-    throw error
-  }
-  return topics
-}
-
 export const kafkaGroupOffsetsModule = handlerModule(
   {
     'kafka-commit-offsets': handleCommit,
     'kafka-fetch-offsets': handleFetch,
     'kafka-delete-offsets': handleDelete,
   },
-  [nativeOffsetsMethod],
+  [nativeOffsetsMethod, deletedTopicsMethod],
 )

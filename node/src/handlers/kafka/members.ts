@@ -1,7 +1,8 @@
 // Describes the members of a Kafka group in the format of native members, for `group describe` and `doctor`. Only the
 // node of the coordinator knows them. It answers from memory, so a report writes nothing to `$kafka`.
 
-import { FieldReader, type GroupMember, QuorateError } from '@quorate/protocol'
+import type { GroupMember } from '@quorate/protocol'
+import { assignedPartitions } from '../../partition/kafka/consumer-protocol.ts'
 import type { Needs } from '../common/context.ts'
 import { groupAtTopic } from '../common/group-lookup.ts'
 import { cutText } from '../common/page.ts'
@@ -45,30 +46,10 @@ export function kafkaMembersHere(
       const owners = topic.partitions.map(() => -1)
       if (group?.protocolType !== 'consumer') return owners
       for (const [index, { memberAssignment }] of members.entries()) {
-        for (const partition of assignedPartitions(memberAssignment, kafkaNameOf(topic)))
+        for (const partition of assignedPartitions(memberAssignment).get(kafkaNameOf(topic)) ?? [])
           if (partition < owners.length) owners[partition] = index
       }
       return owners
     },
   }
-}
-
-/**
- * Reads the partitions of one topic from an assignment of the consumer protocol: a version, and then a list of topics,
- * each with its name and its partitions. A client has written these bytes, so they may be malformed.
- */
-function assignedPartitions(bytes: Uint8Array, topic: string): number[] {
-  try {
-    const fields = new FieldReader(bytes)
-    fields.uint16()
-    for (let topics = fields.uint32(); topics > 0; topics -= 1) {
-      const name = fields.string()
-      const partitions: number[] = []
-      for (let left = fields.uint32(); left > 0; left -= 1) partitions.push(fields.uint32())
-      if (name === topic) return partitions
-    }
-  } catch (error) {
-    if (!(error instanceof QuorateError)) throw error
-  }
-  return []
 }

@@ -4,25 +4,38 @@
 //
 // A group's offsets are in `$kafka`, but its registration is in the metadata log, so a crash or a race can leave one
 // without the other. The offsets are authoritative, so the mirror also adds and removes registrations to match them.
+//
+// A group that hangs at its first record never commits. The mirror therefore also registers a group for the topics that
+// its members are assigned, and tells each partition without a commit which client reads it. The leader then starts a
+// provisional cursor where that client began to fetch.
 
 import { QuorateError } from '@quorate/protocol'
 import { groupBy, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import { all, runTask, type Task, waitFor } from '../../api/task.ts'
-import { isAddedAfter } from '../../metadata/state.ts'
+import { sizeLevel } from '../../limits/level.ts'
+import { isAddedAfter, type TopicMetadata } from '../../metadata/state.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { MirroredOffset } from '../../partition/delivery/mirrored-cursor.ts'
 import type { CoordinatorService } from '../../partition/kafka/coordinator-service.ts'
+import type { GroupAssignment } from '../../partition/kafka/group-directory.ts'
 import type { CommittedOffset } from '../../partition/parts/kafka-change.ts'
 import type { Needs } from '../common/context.ts'
+import { clientKeyOf } from '../common/fetch-starts.ts'
 import { groupAtTopic } from '../common/group-lookup.ts'
 import { isDeleted } from '../common/metadata.ts'
 import { pagesOfPartitions } from '../common/page.ts'
 import { callAll, inBackground, servedBy } from '../common/peer-calls.ts'
 import { askCoordinator, localCoordinator } from './coordinator.ts'
-import { protocolOf, registerKafkaGroup, unregisterKafkaGroup } from './registration.ts'
+import {
+  hasRoomForUncommitted,
+  protocolOf,
+  registerKafkaGroup,
+  unregisterKafkaGroup,
+} from './registration.ts'
+import { findKafkaTopic, kafkaNameOf } from './topic-names.ts'
 
-type Context = Needs<'host' | 'kafka' | 'metadata' | 'metadataLog' | 'peers'>
+type Context = Needs<'cluster' | 'host' | 'kafka' | 'metadata' | 'metadataLog' | 'peers'>
 
 const roundMs = 1000
 /**
@@ -33,9 +46,35 @@ const refreshMs = 600_000
 /** How long a new registration without offsets is kept. A group is registered before its first commit is stored. */
 const firstCommitMs = 60_000
 const groupsPerRead = 256
+/** The number of assigned topics for which a group is registered in one round, so that it delays no other group. */
+const registrationsPerRound = 32
+/**
+ * How long a new group is given to begin fetching. Groups that share a client id and a host often start together, and
+ * `FetchStarts` can choose between them only when all have fetched.
+ */
+const settleMs = 2000
+/** How long after an assignment the mirror keeps asking the partitions for the first fetch. Later only refreshes do. */
+const firstFetchMs = 60_000
+/** The time by which a partition's leader may underestimate the age of a group, because the RPC takes time. */
+const transitMs = 1000
+
+const readersSchema = s.inline({
+  /** For each partition, the `clientKeyOf` its member. It is 0 if the partition has an offset or is not assigned. */
+  clients: s.list(s.integer),
+  /** For how long the group has had assignments. It is absent if that began under an earlier coordinator. */
+  formedForMs: s.optionalOrUndefined(s.number),
+  /** True if an assigned partition is up to date only once it has a cursor. */
+  awaitsFetch: s.flag,
+})
 
 /** The offsets of one group in one topic, indexed by partition. A negative offset means that none is committed. */
-const rowSchema = s.inline({ groupId: s.integer, hasMembers: s.flag, offsets: s.list(s.number) })
+const rowSchema = s.inline({
+  groupId: s.integer,
+  hasMembers: s.flag,
+  offsets: s.list(s.number),
+  /** Who reads the partitions. It is present only if one of them is assigned and has no offset. */
+  readers: s.optionalOrUndefined(readersSchema),
+})
 const requestSchema = s.inline({ index: s.integer, rows: s.list(rowSchema) })
 type Row = ValueOf<typeof rowSchema>
 
@@ -46,27 +85,46 @@ type Row = ValueOf<typeof rowSchema>
 export const mirrorMethod: PeerMethod<
   ValueOf<typeof requestSchema>,
   readonly (readonly number[])[],
-  Needs<'host' | 'groups'>
+  Needs<'fetchStarts' | 'groups' | 'host'>
 > = {
   name: 'kafka-mirror',
   request: requestSchema,
   reply: s.list(s.list(s.integer)),
-  serve: servedBy(function* ({ groups }, { index, rows }) {
-    const ofRow = ({ groupId, hasMembers, offsets }: Row): Task<number[][]> =>
+  serve: servedBy(function* (context, { index, rows }) {
+    const ofRow = (row: Row): Task<number[][]> =>
       all(
-        groups
-          .ledOf(groupId)
+        context.groups
+          .ledOf(row.groupId)
           // Skip a partition that was just added, if the coordinator does not know it yet.
-          .filter(({ partition }) => partition < offsets.length)
-          .map((led) => follow(led, { index, hasMembers, offset: offsets[led.partition] ?? -1 })),
+          .filter(({ partition }) => partition < row.offsets.length)
+          .map((led) => follow(context, led, row, index)),
       )
     return (yield* all(rows.map(ofRow))).map((partitions) => partitions.flat())
   }),
 }
 
-function* follow({ mirror, partition }: LedGroup, to: MirroredOffset): Task<number[]> {
-  const isStored = mirror && (yield* waitFor<boolean>((resume) => mirror.follow(to, resume)))
-  return isStored ? [partition] : []
+/** Updates one cursor, and returns its partition if that is now up to date. */
+function* follow(
+  { fetchStarts, host }: Needs<'fetchStarts' | 'host'>,
+  { mirror, group: { topicId }, partition }: LedGroup,
+  { hasMembers, offsets, readers }: Row,
+  index: number,
+): Task<number[]> {
+  if (mirror === undefined) return []
+  const offset = offsets[partition] ?? -1
+  const client = readers?.clients[partition] ?? 0
+  const formedForMs = readers?.formedForMs ?? Infinity
+  const sinceMs = host.monotonicMs() - formedForMs - transitMs
+  const isAssigned = client !== 0
+  // A group that has just formed does not inherit the provisional cursor of its earlier members.
+  const keepsProvisional = isAssigned && formedForMs >= settleMs
+  const firstFetched = keepsProvisional
+    ? fetchStarts.find(client, { topicId, partition }, sinceMs)
+    : undefined
+  const to: MirroredOffset = { index, hasMembers, offset, keepsProvisional, firstFetched }
+  const isStored = yield* waitFor<boolean>((resume) => mirror.follow(to, resume))
+  const isAwaited = isAssigned && readers?.awaitsFetch === true && !mirror.exists
+  return isStored && !isAwaited ? [partition] : []
 }
 
 export class OffsetMirror {
@@ -124,6 +182,7 @@ interface GroupOffsets {
   readonly name: string
   readonly hasMembers: boolean
   readonly byTopic: ReadonlyMap<number, readonly CommittedOffset[]>
+  readonly assignment: GroupAssignment | undefined
 }
 
 /** Sends the offsets of these groups to the partition leaders, and returns the groups that need no retry. */
@@ -135,6 +194,7 @@ export function* mirrorGroups(context: Context, names: readonly string[]): Task<
         name,
         hasMembers: groups.membersOf(name).length > 0,
         byTopic: groupBy(groups.offsetsOf(name), ({ topicId }) => topicId),
+        assignment: context.cluster.level.has(sizeLevel) ? groups.assignmentOf(name) : undefined,
       }),
     ),
   )
@@ -157,7 +217,7 @@ export function* mirrorGroups(context: Context, names: readonly string[]): Task<
   return mirrored
 }
 
-function rowsOf(context: Context, { name, hasMembers, byTopic }: GroupOffsets): Row[] {
+function rowsOf(context: Context, { name, hasMembers, byTopic, assignment }: GroupOffsets): Row[] {
   if (protocolOf(context, name) !== 'kafka') return []
   return context
     .metadata()
@@ -165,25 +225,64 @@ function rowsOf(context: Context, { name, hasMembers, byTopic }: GroupOffsets): 
     .map((record) => {
       const { topic } = groupAtTopic(context, record)
       const offsets = topic.partitions.map((_, at): number =>
-        isAddedAfter(topic, at, record) ? 0 : -1,
+        byTopic.has(topic.id) && isAddedAfter(topic, at, record) ? 0 : -1,
       )
       // A salvaged backup can have offsets for a partition that its metadata lacks.
       for (const { partition, offset } of byTopic.get(record.topicId) ?? [])
         if (partition < offsets.length) offsets[partition] = offset
-      return { groupId: record.id, hasMembers, offsets }
+      const readers = assignment && readersOf(context, assignment, topic, offsets)
+      return { groupId: record.id, hasMembers, offsets, readers }
     })
 }
 
-/** Registers a group for exactly the topics in which it has offsets. Returns false if that must be tried again. */
-function* correctRegistration(context: Context, { name, byTopic }: GroupOffsets): Task<boolean> {
+function readersOf(
+  { host }: Context,
+  { owners, formedMs, assignedMs }: GroupAssignment,
+  topic: TopicMetadata,
+  offsets: readonly number[],
+): Row['readers'] {
+  const ofTopic = owners.get(kafkaNameOf(topic))
+  const clients = offsets.map((offset, partition) => {
+    const member = offset < 0 ? ofTopic?.get(partition) : undefined
+    return member === undefined ? 0 : clientKeyOf(member.clientId, member.clientHost)
+  })
+  if (clients.every((client) => client === 0)) return undefined
+  const nowMs = host.monotonicMs()
+  return {
+    clients,
+    formedForMs: formedMs === undefined ? undefined : nowMs - formedMs,
+    awaitsFetch: nowMs - assignedMs < firstFetchMs,
+  }
+}
+
+/**
+ * Registers a group for exactly the topics in which it has offsets or assigned partitions. Returns false if that must be
+ * tried again.
+ */
+function* correctRegistration(
+  context: Context,
+  { name, byTopic, assignment }: GroupOffsets,
+): Task<boolean> {
   try {
     for (const topicId of byTopic.keys())
       if (!isDeleted(context, topicId)) yield* registerKafkaGroup(context, name, topicId)
+    const assigned = new Set(
+      [...(assignment?.owners.keys() ?? [])].flatMap(
+        (topic) => findKafkaTopic(context, { name: topic })?.id ?? [],
+      ),
+    )
+    const missing = [...assigned].filter((topicId) => !context.metadata().groupOf(name, topicId))
+    for (const [count, topicId] of missing.entries()) {
+      if (!hasRoomForUncommitted(context)) break
+      if (count === registrationsPerRound) return false
+      yield* registerKafkaGroup(context, name, topicId)
+    }
     if (protocolOf(context, name) !== 'kafka') return true
     const records = context.metadata().state.groups.ofName(name)
     if (records.length === 0) yield* unregisterKafkaGroup(context, name)
     for (const { topicId, registeredAtMs } of records) {
-      if (!byTopic.has(topicId) && context.host.wallMs() - registeredAtMs > firstCommitMs)
+      const isUsed = byTopic.has(topicId) || assigned.has(topicId)
+      if (!isUsed && context.host.wallMs() - registeredAtMs > firstCommitMs)
         yield* unregisterKafkaGroup(context, name, topicId)
     }
     return true

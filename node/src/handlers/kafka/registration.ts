@@ -1,8 +1,9 @@
 // Registers Kafka groups in the metadata, where they share one namespace with native groups. A group is registered
-// once for each topic in which it has committed offsets.
+// once for each topic in which it has committed offsets or assigned partitions.
 
 import { QuorateError } from '@quorate/protocol'
 import type { Task } from '../../api/task.ts'
+import { limits } from '../../limits/limits.ts'
 import { registrationWithoutChange } from '../../metadata/kafka-groups.ts'
 import type { Needs } from '../common/context.ts'
 import { applyChange, synchronize } from '../common/metadata.ts'
@@ -32,6 +33,15 @@ export function* registerKafkaGroup(context: Context, name: string, topicId: num
   if (error !== undefined) throw new QuorateError(error.code, error.detail)
   if (answer === undefined)
     yield* applyChange(context, { kind: 'register-kafka-group', name, topicId })
+}
+
+/**
+ * Returns true if a group may be registered for a topic in which it has not committed. Such registrations only serve
+ * monitoring, so they leave half of the space to the groups that need it.
+ */
+export function hasRoomForUncommitted(context: Needs<'metadata'>): boolean {
+  const { all, sizeBytes } = context.metadata().state.groups
+  return 2 * all.size < limits.groupsMax && 2 * sizeBytes < limits.groupStateBytesMax
 }
 
 /** Removes the registration of a Kafka group for one topic, or for all. Does nothing if no Kafka group has the name. */

@@ -26,6 +26,7 @@ import { cursors } from '../parts/cursors.ts'
 import type { NodeRates } from '../rate/node-rates.ts'
 import { findStart, GroupDelivery } from './group-delivery.ts'
 import { AppendTimes } from './group-report.ts'
+import { isProvisional } from './mirrored-cursor.ts'
 import type { NodeGroups } from './node-groups.ts'
 import type { RetentionPins } from './retention-pins.ts'
 
@@ -479,6 +480,11 @@ export class DeliveryService implements LeaderService, LedPartition {
 
   #overtake(cursor: Cursor, offset: number): void {
     const { groupId } = cursor
+    // A Kafka group that has never committed may well have read these records, so they do not count as lost.
+    if (isProvisional(cursor, this.#node.metadata().groupById(groupId))) {
+      this.writer.add({ kind: 'start', groupId, offset })
+      return
+    }
     const admission = admissionOf(this.leadership)
     const lost = neededOf(admission, admission.startOffset, cursor, offset)
     this.writer.add({ kind: 'overtake', groupId, offset, lost })

@@ -60,7 +60,7 @@ import type {
   ResetTarget,
   ResetWay,
 } from './local-groups.ts'
-import { MirroredCursor } from './mirrored-cursor.ts'
+import { isProvisional, MirroredCursor } from './mirrored-cursor.ts'
 import type { Roster } from './roster.ts'
 
 /** A cursor changes to the sparse form at this fraction of its limit. Most never grow that far, and need no such entry. */
@@ -448,6 +448,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     if (wasUsed && logTimeMs - this.seenMs >= limits.groupSeenMs) {
       this.writer.add({ kind: 'seen', groupId: this.group.id })
     }
+    this.mirror?.tick()
     this.#beginSparseIfLarge()
     const isSpare = this.#handOut && (!isUsed || this.group.paused || this.#isIllSized(nowMs))
     if (isSpare && !this.hasRuns) this.beginAnew()
@@ -491,10 +492,13 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   }
 
   #withOwner(state: GroupPartition): GroupPartition {
-    if (this.mirror?.exists === false) {
+    if (this.mirror?.exists === false || isProvisional(this.cursor, this.group)) {
       const { offset: _offset, ...others } = state
       const { machine } = this.#led.leadership
-      const recordsWithoutCommit = machine.recordsFrom(machine.readableFrom)
+      const recordsWithoutCommit = Math.max(
+        0,
+        machine.recordsFrom(machine.readableFrom) - (state.lag ?? 0),
+      )
       return { ...others, recordsWithoutCommit, unhandled: noEndings.counts }
     }
     if (this.group.orderBy !== 'partition') return state

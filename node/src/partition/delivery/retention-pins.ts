@@ -12,6 +12,7 @@ import { type ShardId, type ShardKey, shardKey } from '../../storage/log/log-ent
 import { type Cursor, firstAtRisk, firstNeeded } from '../cursors/cursor.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import { cursors } from '../parts/cursors.ts'
+import { isProvisional } from './mirrored-cursor.ts'
 
 export class RetentionPins {
   readonly #metadata: () => MetadataMachine
@@ -26,7 +27,8 @@ export class RetentionPins {
 
   /** Returns whether the group blocks retention. Without a trusted clock (`nowMs`), no group counts as idle. */
   keeps({ topicId }: ShardId, cursor: Cursor, nowMs: number | undefined): boolean {
-    if (this.#expires(topicId)) return false
+    if (this.#expires(topicId) || isProvisional(cursor, this.#metadata().groupById(cursor.groupId)))
+      return false
     const isCompacted = compacts(this.#metadata().topicById(topicId)?.config)
     return isCompacted ? this.blocksCompaction(cursor, nowMs) : this.#isActive(cursor, nowMs)
   }

@@ -7,6 +7,7 @@ import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { MemoryShortage } from '../../replication/leader-gossip.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import { counted } from '../../text/units.ts'
+import { isProvisional } from '../delivery/mirrored-cursor.ts'
 import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
 import { lagOf } from '../leader/survivors.ts'
 import { cursors } from '../parts/cursors.ts'
@@ -75,9 +76,9 @@ function backlogRefusal(leadership: LeaderContext, metadata: MetadataMachine): s
   const share = Math.ceil(maxBacklog / topic.partitions.length)
   for (const cursor of machine.part(cursors).all()) {
     const lag = lagOf(machine, machine.logStart.offset, cursor, admissionOf(leadership).nextOffset)
-    const group = lag >= share ? metadata.groupById(cursor.groupId)?.name : undefined
-    if (group === undefined) continue
-    const why = `group ${group} has ${counted(lag, 'unsettled record')} in ${topic.name}/${host.shard.partition}, and the partition's limit is ${share}`
+    const group = lag >= share ? metadata.groupById(cursor.groupId) : undefined
+    if (group === undefined || isProvisional(cursor, group)) continue
+    const why = `group ${group.name} has ${counted(lag, 'unsettled record')} in ${topic.name}/${host.shard.partition}, and the partition's limit is ${share}`
     return whenFull === 'slow'
       ? slowedDetail + why
       : carrying('QUORATE_BACKLOG_FULL', `${why}; retry after 1 s`)

@@ -27,6 +27,7 @@ import {
 } from '../parts/kafka-change.ts'
 import type { StoredKafkaGroups } from '../parts/kafka-groups.ts'
 import { ClassicGroup, refusedJoin, refusedSync } from './classic-group.ts'
+import { assignedPartitions } from './consumer-protocol.ts'
 
 export interface GroupDirectoryHost {
   /** The stored state, which includes every change that was passed to `log`. */
@@ -38,7 +39,22 @@ export interface GroupDirectoryHost {
   logTimeMs(): number
 }
 
+/** Says which members read which partitions. During a rebalance, it describes the previous generation. */
+export interface GroupAssignment extends AssignmentTimes {
+  /** The member that each partition is assigned to, by the topic's Kafka name and the partition. */
+  readonly owners: ReadonlyMap<string, ReadonlyMap<number, KafkaMember>>
+}
+
+interface AssignmentTimes {
+  /** When the members first got partitions. It is undefined if that was under an earlier coordinator. */
+  readonly formedMs: number | undefined
+  /** When they last got partitions, or when this coordinator loaded the group. */
+  readonly assignedMs: number
+}
+
 interface Group {
+  /** It is defined if the last logged generation assigns partitions to consumers. */
+  assigned: AssignmentTimes | undefined
   readonly name: string
   readonly machine: ClassicGroup
   /** An index of the stored offsets, by topic id and partition. Invariant: no inner map is empty. */
@@ -57,7 +73,7 @@ const evictionsAtOnce = 16
 export class GroupDirectory {
   readonly #host: GroupDirectoryHost
   readonly #groups = new Map<string, Group>()
-  /** The groups whose offsets have changed since the last call of `takeChanged`. */
+  /** The groups whose offsets or assignments have changed since the last call of `takeChanged`. */
   readonly #changed = new Set<string>()
   /** The sum of `memoryBytes` over all groups. */
   #memoryBytes = 0
@@ -87,7 +103,7 @@ export class GroupDirectory {
     return this.#changed.size > 0
   }
 
-  /** Returns the groups whose offsets have changed since the last call. The first call returns all groups with offsets. */
+  /** Returns the groups whose offsets or assignments have changed since the last call, or since they were loaded. */
   takeChanged(): string[] {
     const names = [...this.#changed]
     this.#changed.clear()
@@ -110,6 +126,32 @@ export class GroupDirectory {
 
   membersOf(name: string): readonly KafkaMember[] {
     return this.#groups.get(name)?.machine.records() ?? []
+  }
+
+  assignmentOf(name: string): GroupAssignment | undefined {
+    const group = this.#groups.get(name)
+    if (group?.assigned === undefined) return undefined
+    const owners = new Map<string, Map<number, KafkaMember>>()
+    for (const member of group.machine.records()) {
+      for (const [topic, partitions] of assignedPartitions(member.assignment)) {
+        const ofTopic = owners.get(topic) ?? new Map<number, KafkaMember>()
+        for (const partition of partitions) ofTopic.set(partition, member)
+        owners.set(topic, ofTopic)
+      }
+    }
+    return { ...group.assigned, owners }
+  }
+
+  /** Returns the names of the groups whose members read partitions, but have committed nothing. */
+  assignedWithoutOffsets(): string[] {
+    return [...this.#groups.values()]
+      .filter(({ assigned, offsets }) => assigned !== undefined && offsets.size === 0)
+      .map(({ name }) => name)
+  }
+
+  /** Returns the ids of the topics in which the group has an offset. */
+  committedTopics(name: string): Set<number> {
+    return new Set(this.#groups.get(name)?.offsets.keys())
   }
 
   offsetsOf(name: string): CommittedOffset[] {
@@ -238,8 +280,11 @@ export class GroupDirectory {
     for (const group of this.#groups.values()) {
       for (const [topicId, ofTopic] of group.offsets)
         if (isDeleted(topicId)) this.deleteOffsets(group.name, [...ofTopic.values()])
-      if (group.offsets.size === 0 && (this.#emptyForMs(group) ?? 0) >= limits.kafkaEmptyGroupMs)
+      if (group.offsets.size === 0 && (this.#emptyForMs(group) ?? 0) >= limits.kafkaEmptyGroupMs) {
         this.delete(group.name)
+        // The group may still be registered for the topics that its members were assigned.
+        this.#changed.add(group.name)
+      }
     }
   }
 
@@ -295,16 +340,29 @@ export class GroupDirectory {
     const machine = new ClassicGroup(
       {
         nowMs: () => this.#host.nowMs(),
-        log: (generation) => this.#host.log({ kind: 'generation', group: name, generation }),
+        log: (generation) => {
+          this.#host.log({ kind: 'generation', group: name, generation })
+          const formedMs = group.assigned ? group.assigned.formedMs : this.#host.nowMs()
+          this.#noteAssignment(group, generation, formedMs)
+        },
         roomBytes: () => limits.kafkaMemberBytesMax - this.#memoryBytes,
       },
       logged,
     )
-    const group = { name, machine, offsets: new Map() }
+    const group: Group = { name, machine, offsets: new Map(), assigned: undefined }
+    this.#noteAssignment(group, logged, undefined)
     this.#groups.set(name, group)
     this.#memoryBytes += machine.memoryBytes
     this.#dueMs = Math.min(this.#dueMs, machine.dueMs)
     return group
+  }
+
+  #noteAssignment(group: Group, generation: Generation, formedMs: number | undefined): void {
+    const isAssigned =
+      generation.protocolType === 'consumer' &&
+      generation.members.some(({ assignment }) => assignedPartitions(assignment).size > 0)
+    if (isAssigned || group.assigned !== undefined) this.#changed.add(group.name)
+    group.assigned = isAssigned ? { formedMs, assignedMs: this.#host.nowMs() } : undefined
   }
 
   /** Runs a call that can change a group's members, and then updates `#memoryBytes` and `#dueMs`. */

@@ -200,6 +200,30 @@ export class TransactionDirectory {
     return this.#add(row.name, { id: row.open.id, partitions: [], offsets })
   }
 
+  /**
+   * Copies offsets that were just committed into the open transactions that hold an offset for the same partition. As in
+   * Kafka, the offset that was sent last then wins, so a transaction that ends later cannot undo a reset.
+   */
+  supersede(group: string, committed: readonly CommittedOffset[]): void {
+    for (const name of this.#pending.get(group) ?? []) {
+      const open = required(this.#host.stored.get(name)?.open, 'pending offsets have a transaction')
+      const held = new Set(
+        open.offsets.filter((each) => each.group === group).map((each) => shardKey(each.committed)),
+      )
+      const newer = committed
+        .filter((each) => held.has(shardKey(each)))
+        .map((each) => ({ group, committed: each }))
+      if (newer.length === 0) continue
+      // Leave out the offsets' metadata if the transaction has no room for it.
+      const fits =
+        pendingBytes(mergedOffsets(open.offsets, newer)) <= limits.kafkaPendingOffsetBytesMax
+      const offsets = mergedOffsets([], newer).map((each) =>
+        fits ? each : { group, committed: { ...each.committed, metadata: '' } },
+      )
+      this.#logContents(name, { id: open.id, partitions: [], offsets })
+    }
+  }
+
   /** Handles EndTxn. Without an open transaction, it succeeds if it repeats the last outcome. */
   end(sender: ProducerOnConnection, commits: boolean): ReleasingOutcome {
     const row = this.#rowOf(sender)
@@ -298,15 +322,17 @@ export class TransactionDirectory {
   }
 
   #add(name: string, contents: TransactionContents): number {
-    const byteLength = stringBytes(name) + contentsBytes(contents)
-    const refusal = this.#makeRoom(name, 0, byteLength)
-    if (refusal !== NONE) return refusal
+    const refusal = this.#makeRoom(name, 0, stringBytes(name) + contentsBytes(contents))
+    if (refusal === NONE) this.#logContents(name, contents)
+    return refusal
+  }
+
+  #logContents(name: string, contents: TransactionContents): void {
     this.#host.log(
       [{ kind: 'transactional-id', change: { kind: 'add', name, contents } }],
-      byteLength,
+      stringBytes(name) + contentsBytes(contents),
     )
     this.#index(name, contents)
-    return NONE
   }
 
   /** Logs the decision, the offsets and the new state in one entry. */

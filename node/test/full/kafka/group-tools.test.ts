@@ -109,8 +109,8 @@ test('records in a partition without a commit are reported, but neither as lag n
   const rig = new MixedRig()
   const refusal = () => rig.call('group-describe', 'g').error.message
   expect(refusal()).not.toContain('Kafka')
-  const member = rig.join('g')
-  expect(refusal()).toContain('after its first commit')
+  const member = rig.join('g', new Uint8Array())
+  expect(refusal()).toContain('once it has been assigned partitions')
   expect(rig.diagnose('$kafka').cause).toBe('the coordinator of Kafka groups is n1')
 
   rig.commit('g', [10], member)

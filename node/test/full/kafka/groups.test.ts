@@ -409,6 +409,33 @@ describe('on one node', () => {
     ])
     expect(scene.audit('change', member)).toEqual([])
   })
+
+  test('a reset is audited at once, and the frequent commits of a consumer that does not join are merged', () => {
+    const scene = new Scene(1)
+    scene.coordinator()
+    scene.lock()
+    const name = scene.addUser(['group g', 'consume orders'])
+    const [standalone, tool] = [scene.consumer('g', 'n1'), scene.consumer('g', 'n1')]
+    for (const { client } of [standalone, tool]) client.logIn(name, name)
+    const events = () => scene.audit('change', { name, node: 'n1' })
+    for (const offset of [1, 2, 3, 4, 4]) standalone.commit(offset)
+    tool.commit(900)
+    const event = { user: name, door: 'kafka', verb: 'kafka-commit-offsets', outcome: 'done' }
+    expect(events()).toMatchObject([
+      { ...event, resource: 'group g, orders/0 from none to 1' },
+      { ...event, resource: 'group g, orders/0 from 4 to 900' },
+    ])
+    scene.cluster.pass(61_000)
+    standalone.commit(900)
+    tool.client.request('LeaveGroup', {
+      groupId: 'g',
+      members: [{ memberId: '', groupInstanceId: 'pod-1' }],
+    })
+    expect(events().slice(2)).toMatchObject([
+      { ...event, resource: 'group g, orders/0 from 1 to 4', count: 3 },
+      { verb: 'kafka-leave-group', resource: 'group g, remove member "pod-1"' },
+    ])
+  })
 })
 
 describe('on three nodes', () => {
@@ -472,18 +499,40 @@ describe('on three nodes', () => {
     expect(tool.offsets(['orders'])).toEqual(['orders 2'])
   })
 
+  test.each([0, 5000])(
+    "a member's commit reaches a recreated topic, %i ms after the coordinator has lost the metadata leader",
+    (cutForMs: number) => {
+      const scene = new Scene(3)
+      const leaders = scene.separateLeaders()
+      const [member, admin] = [scene.consumer().enter(), scene.cluster.client(leaders[1])]
+      member.commit(1)
+      scene.cluster.network.cut(...leaders)
+      scene.cluster.pass(cutForMs)
+      admin.call('delete', 'orders')
+      admin.create('orders', { partitions: 1 })
+      const commit = member.askCommit(2)
+      scene.cluster.pass(3500)
+      scene.cluster.network.healAll()
+      expect(codesOf(member.client.wait(commit))).toEqual([0])
+      expect(member.offsets(['orders'])).toEqual(['orders 2'])
+    },
+  )
+
   test("a member's commit needs no metadata leader, and a recreated topic does not inherit it", () => {
     const scene = new Scene(3)
     const leaders = scene.separateLeaders()
     const [member, admin] = [scene.consumer().enter(), scene.cluster.client(leaders[1])]
     member.commit(1)
     scene.cluster.network.cut(...leaders)
+    expect(member.commit(2)).toEqual([0])
+    scene.cluster.pass(2000)
+    const commit = member.askCommit(3)
+    scene.cluster.pass(100)
+    expect(codesOf(commit.response!)).toEqual([0])
     admin.call('delete', 'orders')
     admin.create('orders', { partitions: 1 })
-    expect(member.commit(2)).toEqual([0])
     scene.cluster.network.healAll()
     expect(member.offsets(['orders'])).toEqual(['orders -1'])
-    expect([member.commit(3), member.offsets(['orders'])]).toEqual([[0], ['orders 3']])
   })
 
   test('a group that is used again during a slow deletion gets its registration back', () => {

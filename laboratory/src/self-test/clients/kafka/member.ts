@@ -1,11 +1,13 @@
 // A simulated member of a Kafka group, which reads its partitions and commits its positions. An eager member gives up
 // all partitions before it rejoins. A cooperative one keeps reading, and a partition changes its owner in two rebalances.
-// A static member is an eager one with an instance id. Subscriptions and assignments are JSON, which works because the
-// coordinator only passes them on.
+// A static member is an eager one with an instance id. Subscriptions are JSON, which works because the coordinator only
+// passes them on. An assignment lists its partitions in Kafka's format, for the coordinator, and then has JSON too.
 
+import { Buffer } from 'node:buffer'
 import { sleep, type Task } from '@quorate/node/api/task'
 import type { ReceivedKafkaResponse } from '@quorate/node/doors/kafka/wire/messages'
 import type { KafkaMembership } from '@quorate/protocol/private'
+import { topicName } from '../../../simulator/plan/plan.ts'
 import {
   isMembershipError,
   type KafkaShare,
@@ -22,6 +24,25 @@ const heartbeatMs = 400
 const encode = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value))
 const decode = <Value>(bytes: Uint8Array): Value | undefined =>
   bytes.length === 0 ? undefined : JSON.parse(new TextDecoder().decode(bytes))
+
+/** The size of an assignment's version, its number of topics, and its topic's name. */
+const assignmentHeadBytes = 8 + topicName.length
+
+function encodeShare(share: KafkaShare): Uint8Array {
+  const head = Buffer.alloc(assignmentHeadBytes + 4 + 4 * share.partitions.length)
+  head.writeInt32BE(1, 2)
+  head.writeInt16BE(topicName.length, 6)
+  head.write(topicName, 8)
+  for (const [at, value] of [share.partitions.length, ...share.partitions].entries())
+    head.writeInt32BE(value, assignmentHeadBytes + 4 * at)
+  return Buffer.concat([head, encode(share)])
+}
+
+function decodeShare(bytes: Uint8Array): KafkaShare | undefined {
+  if (bytes.length === 0) return undefined
+  const partitions = Buffer.from(bytes).readInt32BE(assignmentHeadBytes)
+  return decode(bytes.subarray(assignmentHeadBytes + 4 + 4 * partitions))
+}
 
 export class SimulatedKafkaMember {
   readonly #group: SimulatedKafkaGroup
@@ -133,7 +154,7 @@ export class SimulatedKafkaMember {
     const status = client.groupStatus('SyncGroup', synced?.errorCode, ...membershipErrors)
     this.#react(status)
     if (synced === undefined || status !== 'NONE') return
-    const share = decode<KafkaShare>(synced.assignment)
+    const share = decodeShare(synced.assignment)
     const partitions = share?.partitions ?? []
     ledger.synced(this.#membership, share)
     this.#mustJoin = this.#owned.some((partition) => !partitions.includes(partition))
@@ -151,7 +172,7 @@ export class SimulatedKafkaMember {
       const taken = sorted.toSpliced(at, 1).flatMap(({ metadata }) => decode<number[]>(metadata))
       const partitions = all.filter((each) => each % sorted.length === at && !taken.includes(each))
       const share: KafkaShare = { assignment, owner: groupInstanceId ?? memberId, partitions }
-      return { memberId, assignment: encode(share) }
+      return { memberId, assignment: encodeShare(share) }
     })
   }
 

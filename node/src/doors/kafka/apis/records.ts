@@ -80,7 +80,7 @@ export const recordAdapters = {
     const waitMs = request.minBytes > 0 ? request.maxWaitMs : 0
     const { allocate } = exchange.fetchBuffers
     const maxBytes = Math.min(request.maxBytes, exchange.fetchBytesMax ?? request.maxBytes)
-    const body = { partitions, maxBytes, waitMs, allocate }
+    const body = { clientId: exchange.clientId, partitions, maxBytes, waitMs, allocate }
     const outcome = yield* attempt(exchange, 'kafka-fetch', { body })
     const next = inOrder(outcome, { highWatermark: -1, logStartOffset: -1, records: emptyChunks })
     const abortedTransactions = request.isolationLevel === 0 ? null : []
