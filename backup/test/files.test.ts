@@ -218,7 +218,7 @@ describe('reuse', () => {
     expect([damagedFiles(on(disk)), filesIn(on(disk), 'tmp')]).toEqual([[], []])
   })
 
-  test.each(['delete', 'truncate'] as const)(
+  test.each(['delete', 'truncate', 'flip'] as const)(
     'after a %s, only that file is read again, which repairs the earlier backup',
     (kind) => {
       const disk = newDisk()

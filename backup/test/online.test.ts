@@ -1,13 +1,15 @@
 // Online backups of one simulated cluster. The cases that need a cluster of their own are in the full tier.
 
 import { bytesPerSecondOf } from '@quorate/cli/backup/rate'
+import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { limits } from '@quorate/node/limits/limits'
 import { Storage } from '@quorate/node/storage/storage'
 import { chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
 import { afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import type { TestClient } from '../../node/test/node/client.ts'
 import { TestCluster } from '../../node/test/node/cluster.ts'
-import { sizeOf } from '../src/files/manifest.ts'
+import { dataPath } from '../src/files/layout.ts'
+import { filesOf, sizeOf } from '../src/files/manifest.ts'
 import { backupIds } from '../src/files/reader.ts'
 import { fill, Gate, kib, leaderOf, verified } from './online-rig.ts'
 import { backupDisk, startBackup, takeBackup } from './take-backup.ts'
@@ -62,6 +64,26 @@ test('a later backup reads only what is new, and keep removes the older ones', (
   expect(Math.floor(readBytes / kib)).toBe(2)
   expect(verified(backup, 'orders')!.end.endOffset).toBe(endOffset())
   expect(backupIds(backup)).toEqual([backup.manifest.id])
+})
+
+test('a damaged file is copied again and reported, which makes the new and the earlier backup whole', () => {
+  const { simulation } = cluster
+  const device = new SimulatedDisk({
+    name: 'rot',
+    scheduler: simulation,
+    random: simulation.random,
+  })
+  const disk = device.process()
+  const first = takeBackup(cluster, { disk }).backup
+  const paths = first.manifest.shards.flatMap(filesOf).map(({ sha256 }) => dataPath(first, sha256))
+  for (const path of paths.slice(0, 2)) device.damage.apply({ kind: 'flip', path })
+  const { backup, damage, readBytes } = takeBackup(cluster, { disk })
+  for (const each of [first, backup]) verified(each, 'orders')
+  expect(damage.map(({ error, isRepaired }) => [error.path, isRepaired])).toEqual(
+    paths.slice(0, 2).map((path) => [path, true]),
+  )
+  expect(readBytes).toBeLessThan(sizeOf(backup.manifest.shards) / 2)
+  expect(takeBackup(cluster, { disk }).damage).toEqual([])
 })
 
 test('records and topics that arrive during the copy are in the backup, and those after the cut are not', () => {

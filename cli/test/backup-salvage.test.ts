@@ -22,13 +22,58 @@ beforeAll(() => {
   client.create('spread', { partitions: 3, replicas: 2 })
   client.produce('orders', 'a')
   cluster.pass(500)
-  cluster.crash('n1')
-  const disk = cluster.node('n1').disk.process()
+  stopAndCopy(cluster, 'n1', data)
+})
+
+function stopAndCopy(cluster: TestCluster, node: string, to: string): string {
+  cluster.crash(node)
+  const disk = cluster.node(node).disk.process()
   for (const path of filesIn(disk)) {
-    const copy = join(data, path.slice(dataFolder.length))
+    const copy = join(to, path.slice(dataFolder.length))
     fs.mkdirSync(join(copy, '..'), { recursive: true })
     fs.writeFileSync(copy, readFileSync(disk, path)!)
   }
+  return to
+}
+
+test('it exits with 1 if the node has another history or no partition, because it then copies no record', async () => {
+  const cluster = TestCluster.ready('salvage-nothing', 3)
+  const client = cluster.client('n1')
+  client.create('orders', { replicas: 1 })
+  const { leader } = client.call('route', 'orders').partitions[0]
+  const [one, other] = cluster.names.filter((name) => name !== leader) as [string, string]
+  cluster.pass(500)
+  const [empty, original] = [one, leader].map((node) =>
+    stopAndCopy(cluster, node, join(root, `old-${node}`)),
+  )
+  cluster.crash(other)
+  for (const node of [one, other]) cluster.form(node)
+  cluster.until('the pair is ready', () => cluster.isReady(one) && cluster.isReady(other))
+  cluster.pass(500)
+  const forked = stopAndCopy(cluster, one, join(root, 'forked'))
+  const create = (from: string) =>
+    backup('create', join(root, 'nothing'), '--data', from, '--partial')
+  expect(await create(empty!)).toMatchObject({
+    exitCode: 1,
+    err: expect.stringMatching(/^no records were copied from n\d, .*\nnext: /),
+  })
+  expect(await create(original!)).toMatchObject({ exitCode: 0, err: '' })
+  expect(await create(forked)).toMatchObject({
+    exitCode: 1,
+    err: expect.stringMatching(/^nothing was copied from n\d, because it has another history/),
+  })
+})
+
+test('it names a damaged manifest of an earlier backup, also without --keep', async () => {
+  const folder = join(root, 'rotten')
+  const create = () => backup('create', folder, '--data', data, '--partial')
+  await create()
+  await create()
+  const oldest = join(folder, 'manifests', fs.readdirSync(join(folder, 'manifests')).sort()[0]!)
+  fs.truncateSync(oldest, 10)
+  const { err, exitCode } = await create()
+  expect(err).toMatch(/^warning: \S+\/000001-.*; the new backup does not use it\nnext: /)
+  expect(exitCode).toBe(0)
 })
 
 test('it says how to go on without a partition, and then prints the report, as verify does', async () => {

@@ -76,6 +76,12 @@ export function* readBlocks(from: BackupFolder, expected: DataFile): Generator<U
   }
 }
 
+/** Reads the whole file, and throws QUORATE_BACKUP_DAMAGED unless it has the right size and SHA-256. */
+export function checkContent(from: BackupFolder, expected: DataFile): void {
+  const blocks = readBlocks(from, expected)
+  while (!blocks.next().done);
+}
+
 /** Throws QUORATE_BACKUP_DAMAGED unless the file exists and has the right size. It does not read the file. */
 export function checkPresent(from: BackupFolder, expected: DataFile): void {
   const path = dataPath(from, expected.sha256)

@@ -16,21 +16,32 @@ import {
   manifestsName,
   reading,
 } from './layout.ts'
-import type { BackupManifest, EntryFile } from './manifest.ts'
+import { type BackupManifest, type DataFile, type EntryFile, filesOf } from './manifest.ts'
 import { namesIn, presentIds, readBackup } from './reader.ts'
 import { decodeTrailer, type Trailer, trailerBytes } from './trailer.ts'
 
 /** Receives a stored file that continues the shard's log at `before`. For a state file, `file.last` equals `before`. */
 export type FileVisitor = (shard: ShardId, before: LogMark, file: EntryFile) => void
 
+export interface Inventory {
+  readonly hasCatalog: boolean
+  /** The files of the newest readable backup and of interrupted runs. The next backup is likely to reuse them. */
+  readonly recentFiles: readonly DataFile[]
+  readonly damagedManifests: readonly DamagedFileError[]
+}
+
 /** The names that a directory may contain and still count as empty. A first run that fails can leave `catalog.tmp`. */
 const bystanders: ReadonlySet<string> = new Set(['lost+found', '.DS_Store', `${catalogName}.tmp`])
 
 /**
- * Passes every stored file to `found`, and returns true if the catalog is intact. Throws QUORATE_BACKUP_FOREIGN for
- * the directory of another cluster or program, and QUORATE_FORMAT_VERSION if a newer version has written to it.
+ * Passes every stored file to `found`. Throws QUORATE_BACKUP_FOREIGN for the directory of another cluster or program,
+ * and QUORATE_FORMAT_VERSION if a newer version has written to it.
  */
-export function takeInventory(from: BackupFolder, clusterId: string, found: FileVisitor): boolean {
+export function takeInventory(
+  from: BackupFolder,
+  clusterId: string,
+  found: FileVisitor,
+): Inventory {
   const checkOwner = (owner: string): void => {
     if (owner === clusterId) return
     const detail = `${from.folder} holds backups of cluster ${owner}, but this is cluster ${clusterId}`
@@ -41,9 +52,15 @@ export function takeInventory(from: BackupFolder, clusterId: string, found: File
   if (hasCatalog) checkOwner(catalog.clusterId)
   let isOurs = hasCatalog
   const unlisted = new Set(namesIn(from, `${from.folder}/${dataName}`).filter(isSha256))
+  const damagedManifests: DamagedFileError[] = []
+  let recentFiles: DataFile[] = []
   for (const id of presentIds(from)) {
     const backup = orDamage(() => readBackup(from, id))
-    if (backup instanceof DamagedFileError) continue
+    if (backup instanceof DamagedFileError) {
+      damagedManifests.push(backup)
+      continue
+    }
+    recentFiles = backup.manifest.shards.flatMap(filesOf)
     checkOwner(backup.manifest.clusterId)
     isOurs = true
     forEachFile(backup.manifest, (shard, before, file) => {
@@ -55,9 +72,11 @@ export function takeInventory(from: BackupFolder, clusterId: string, found: File
   for (const sha256 of unlisted) {
     const read = orDamage(() => readTrailer(from, sha256))
     if (read instanceof DamagedFileError || read?.clusterId !== clusterId) continue
-    found(read.shard, read.before, { sha256, sizeBytes: read.sizeBytes, last: read.last })
+    const file = { sha256, sizeBytes: read.sizeBytes, last: read.last }
+    recentFiles.push(file)
+    found(read.shard, read.before, file)
   }
-  return hasCatalog
+  return { hasCatalog, recentFiles, damagedManifests }
 }
 
 function checkEmpty(from: BackupFolder, catalogError: DamagedFileError): void {

@@ -14,7 +14,7 @@ export class StoredFiles {
   readonly #ends = new Map<number, LogMark>()
   readonly #isUsable: (file: DataFile) => boolean
 
-  /** `isUsable` says whether a file still exists and has the right size. */
+  /** `isUsable` says whether a file still exists and is intact. */
   constructor(isUsable: (file: DataFile) => boolean) {
     this.#isUsable = isUsable
   }

@@ -1,17 +1,19 @@
 // Writes backups to a directory. A run only adds files until it publishes its manifest, which it does after all data
-// is synced. A crash or a full disk at any moment therefore leaves the earlier backups as they were.
+// is synced. A crash or a full disk at any moment therefore leaves the earlier backups as they were. A stored file
+// is read before it is reused, so that its damage does not pass into the new backup.
 
 import { folderOf } from '@quorate/node/storage/disk/disk'
 import { replaceFileSync, writeNewFileSync } from '@quorate/node/storage/folder/checked-text'
 import { type ShardId, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
 import { encodeCatalog, orDamage } from './catalog.ts'
-import { checkPresent } from './data-file.ts'
-import { takeInventory } from './inventory.ts'
+import { checkContent, checkPresent } from './data-file.ts'
+import { type Inventory, takeInventory } from './inventory.ts'
 import {
   type BackupFolder,
   backupId,
   catalogPath,
+  type DamagedFileError,
   dataName,
   manifestPath,
   manifestsName,
@@ -44,6 +46,13 @@ export interface BackupWriterOptions extends BackupFolder {
   readonly fileBytesMax?: number
 }
 
+/** A file of an earlier run that this run has found missing or damaged. The new backup does not depend on the damage. */
+export interface FoundDamage {
+  readonly error: DamagedFileError
+  /** True if this run has written the file again, which also repairs the earlier backups that list it. */
+  readonly isRepaired: boolean
+}
+
 const defaultFileBytesMax = 32 * 1024 * 1024
 /** The number of unfinished files above which the oldest is completed, to bound the use of file descriptors. */
 const openFilesMax = 64
@@ -56,8 +65,11 @@ export class BackupWriter implements BackupFolder {
   readonly #target: ShardTarget
   readonly #shards = new Map<ShardKey, ShardWriter>()
   readonly #stored = new Map<ShardKey, StoredFiles>()
-  /** Says for each stored file that has been checked whether it exists and has the right size. */
+  /** Says for each stored file that has been checked whether it is intact. */
   readonly #usable = new Map<string, boolean>()
+  /** The damaged data files, by their SHA-256. */
+  readonly #damage = new Map<string, FoundDamage>()
+  readonly #inventory: Inventory
   /** The unfinished files, oldest first, each with the function that completes it. */
   readonly #open = new Map<NewFile, () => void>()
   readonly #gathered = new Uint8Array(gatheredBytes)
@@ -85,6 +97,8 @@ export class BackupWriter implements BackupFolder {
         const sealed = file.seal({ ...trailer, clusterId })
         this.#open.delete(file)
         this.#usable.set(sealed.sha256, true)
+        const damage = this.#damage.get(sealed.sha256)
+        if (damage !== undefined) this.#damage.set(sealed.sha256, { ...damage, isRepaired: true })
         this.#sealedBytes += sealed.sizeBytes
         return sealed
       },
@@ -93,15 +107,39 @@ export class BackupWriter implements BackupFolder {
         file.discard()
       },
     }
-    const hasCatalog = takeInventory(this, clusterId, (shard, before, file) => {
+    this.#inventory = takeInventory(this, clusterId, (shard, before, file) => {
       this.#storedOf(shard).add(before, file)
     })
-    this.#change(() => this.#prepare(hasCatalog))
+    this.#change(() => this.#prepare(this.#inventory.hasCatalog))
   }
 
   /** The number of bytes that this run has written to data files. */
   get writtenBytes(): number {
     return [...this.#open.keys()].reduce((sum, file) => sum + file.sizeBytes, this.#sealedBytes)
+  }
+
+  /** The damage that this run has come across. It has not read the files that only older backups list. */
+  get damage(): FoundDamage[] {
+    const manifests = this.#inventory.damagedManifests.map((error) => ({
+      error,
+      isRepaired: false,
+    }))
+    return [...manifests, ...this.#damage.values()]
+  }
+
+  /**
+   * Checks the files that the backup is likely to reuse, and yields its progress after each. Any other file is checked
+   * when it is first needed, which blocks the caller for as long as the log's files take to read.
+   */
+  *checkRecentFiles(): Generator<[doneBytes: number, totalBytes: number]> {
+    const { recentFiles } = this.#inventory
+    const totalBytes = recentFiles.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    let doneBytes = 0
+    for (const file of recentFiles) {
+      this.#isUsable(file)
+      doneBytes += file.sizeBytes
+      yield [doneBytes, totalBytes]
+    }
   }
 
   /** Returns the writer of one log. It is the same object for every call with this shard. */
@@ -221,10 +259,12 @@ export class BackupWriter implements BackupFolder {
   }
 
   #isUsable(file: DataFile): boolean {
-    const isUsable =
-      this.#usable.get(file.sha256) ?? orDamage(() => checkPresent(this, file)) === undefined
-    this.#usable.set(file.sha256, isUsable)
-    return isUsable
+    const known = this.#usable.get(file.sha256)
+    if (known !== undefined) return known
+    const error = orDamage(() => checkContent(this, file)) ?? undefined
+    if (error !== undefined) this.#damage.set(file.sha256, { error, isRepaired: false })
+    this.#usable.set(file.sha256, error === undefined)
+    return error === undefined
   }
 
   #writeCatalog(backups: readonly string[]): void {

@@ -13,7 +13,7 @@ import {
 import { type BackupShard, type DataFile, filesOf, shardName } from '../files/manifest.ts'
 import type { Pruned } from '../files/prune.ts'
 import type { Backup } from '../files/reader.ts'
-import { BackupWriter, type BackupWriterOptions } from '../files/writer.ts'
+import { BackupWriter, type BackupWriterOptions, type FoundDamage } from '../files/writer.ts'
 import { buildReport } from '../replay/build-report.ts'
 import { lacksHeldRecords, replayMetadata } from '../replay/replay.ts'
 import type { LogOrigin } from '../replay/report.ts'
@@ -33,6 +33,8 @@ export interface OnlineBackupOptions
   readonly keep?: number | undefined
   /** Called often, whenever the copy has got further. `totalBytes` is an estimate. */
   progress?(doneBytes: number, totalBytes: number): void
+  /** Called now and then while the files of earlier backups are checked. */
+  checking?(doneBytes: number, totalBytes: number): void
   /** Called with each valid cut. The last one is that of the backup. */
   cutTaken?(cut: BackupCut): void
 }
@@ -46,6 +48,7 @@ export interface BackupResult {
   /** The logs of a partial backup that do not reach the cut, each with the reason. */
   readonly shortLogs: readonly { readonly shard: BackupShard; readonly reason: string }[]
   readonly pruned: Pruned | undefined
+  readonly damage: readonly FoundDamage[]
 }
 
 export type BackupOutcome = { readonly value: BackupResult } | { readonly error: unknown }
@@ -68,6 +71,8 @@ const quickPassMs = 10_000
 const passesMax = 3
 /** The number of cuts after which the backup fails even if retention has spoiled fewer than `retentionTriesMax`. */
 const cutsMax = 10
+/** The check of the stored files pauses after this long, so that the connections and Ctrl-C are served. */
+const checkTurnMs = 50
 
 /**
  * Starts a backup, and calls `done` once. That call is synchronous only if `options.request` throws. Returns a function
@@ -130,6 +135,7 @@ class OnlineBackup {
   }
 
   *take(): Task<BackupResult> {
+    yield* this.#checkStoredFiles()
     let overtakenCuts = 0
     for (let cuts = 1; ; cuts += 1) {
       yield* this.#copyBeforeCut(cuts === 1 ? passesMax : 1)
@@ -156,6 +162,19 @@ class OnlineBackup {
       if (cuts === cutsMax) throw incomplete(`none of ${cutsMax} cuts could be copied: ${why}`)
       yield* this.#listAgain()
     }
+  }
+
+  /** Reads the files that will be reused before the copy begins, so that no request and no cut waits for that. */
+  *#checkStoredFiles(): Task {
+    const beganMs = this.#run.monotonicMs()
+    let turnMs = beganMs
+    for (const [doneBytes, totalBytes] of this.#writer.checkRecentFiles()) {
+      if (this.#run.monotonicMs() - turnMs < checkTurnMs) continue
+      this.#options.checking?.(doneBytes, totalBytes)
+      yield* sleep(0)
+      turnMs = this.#run.monotonicMs()
+    }
+    if (this.#run.monotonicMs() - beganMs > quickPassMs) yield* this.#listAgain()
   }
 
   /** Copies what is committed already. A log that cannot be read now is left for after the cut. */
@@ -268,6 +287,7 @@ class OnlineBackup {
         return reason === undefined ? [] : [{ shard, reason }]
       }),
       pruned: keep === undefined ? undefined : this.#writer.prune(keep),
+      damage: this.#writer.damage,
     }
   }
 

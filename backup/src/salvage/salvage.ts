@@ -19,7 +19,7 @@ import { QuorateError } from '@quorate/protocol'
 import { type BackupManifest, shardName } from '../files/manifest.ts'
 import type { Pruned } from '../files/prune.ts'
 import { type Backup, backupIds, openBackup } from '../files/reader.ts'
-import { BackupWriter, type BackupWriterOptions } from '../files/writer.ts'
+import { BackupWriter, type BackupWriterOptions, type FoundDamage } from '../files/writer.ts'
 import { buildReport } from '../replay/build-report.ts'
 import { lacksHeldRecords, type ReplaySource, replayMetadata } from '../replay/replay.ts'
 import {
@@ -48,7 +48,18 @@ export interface SalvageResult {
   readonly backup: Backup
   readonly report: SalvageReport
   readonly pruned: Pruned | undefined
+  readonly damage: readonly FoundDamage[]
+  readonly node: string
+  /** Why the run has saved nothing from the node, if that is so. */
+  readonly nothingCopied: NothingCopied | undefined
 }
+
+/**
+ * - `other-history`: the node's logs cannot be merged with those in the backup directory.
+ * - `no-partitions`: the node has no readable entry of any partition.
+ * - `behind`: the backup directory has a later version of each of the node's logs. Only this one is to be expected.
+ */
+export type NothingCopied = 'other-history' | 'no-partitions' | 'behind'
 
 /** The error for a missing or damaged log. `advice` says what to do, which depends on what else has survived. */
 export class IncompleteSalvageError extends QuorateError {
@@ -152,7 +163,19 @@ class Salvage {
     const level = Math.max(formatVersion, metadata.state.level, this.#latest?.level ?? 0)
     const timeMs = shards.reduce((latestMs, { end }) => Math.max(latestMs, end.appendTimeMs), 0)
     const backup = this.#writer.publish({ kind: 'salvaged', level, timeMs, plan, shards, report })
-    return { backup, report, pruned: keep === undefined ? undefined : this.#writer.prune(keep) }
+    const pruned = keep === undefined ? undefined : this.#writer.prune(keep)
+    const nothingCopied = this.#nothingCopied(report)
+    return { backup, report, pruned, damage: this.#writer.damage, node: this.#node, nothingCopied }
+  }
+
+  #nothingCopied({ metadata, partitions }: SalvageReport): NothingCopied | undefined {
+    if (!isMerged(this.#history)) return 'other-history'
+    const hasEntries = [...this.#survivor.replicas.values(), this.#survivor.strays]
+      .flat()
+      .some(({ last }) => last.index > 0)
+    const isEmpty = partitions.length > 0 && partitions.every(({ state }) => state === 'missing')
+    if (isEmpty || !hasEntries) return 'no-partitions'
+    return [metadata, ...partitions].some(({ node }) => node === this.#node) ? undefined : 'behind'
   }
 
   #copyMetadata(): FoundLog {

@@ -97,6 +97,7 @@ test('the logs of two histories are not merged, and the report asks for a separa
   const second = salvage(cluster, 'n2', folder)
   expect(second.backup.manifest.shards).toEqual(first.backup.manifest.shards)
   expect(second.report.nodes).toEqual(['n1'])
+  expect([first.nothingCopied, second.nothingCopied]).toEqual([undefined, 'other-history'])
   expect(textOf(second)).toMatch(/! The records of n2 are NOT in this backup.* separate backup/)
   expect(textOf(second)).not.toContain('with this backup directory')
 
@@ -106,6 +107,17 @@ test('the logs of two histories are not merged, and the report asks for a separa
   expect(textOf(salvage(cluster, 'n3', other))).toMatch(/for n3 and for n1,.*\nNot read: n2\. /)
   expect(salvage(cluster, 'n2', other).report.partitions).toMatchObject([{ lastOffset: 2 }])
   expect(textOf(salvage(cluster, 'n1', other))).toContain('records of n1 are NOT in this backup')
+})
+
+test('a node that is behind the latest backup in every log is said to add nothing', () => {
+  const cluster = TestCluster.ready('salvage-behind', 3)
+  cluster.client('n1').create('orders')
+  cluster.pass(500)
+  cluster.crash('n3')
+  cluster.pass(2000)
+  cluster.client('n1').create('later')
+  send(cluster, 'n1', 1)
+  expect(salvage(cluster, 'n3', takeBackup(cluster).backup).nothingCopied).toBe('behind')
 })
 
 test('an uncommitted tail is kept, unless another survivor or the latest backup has a later term', () => {

@@ -4,8 +4,10 @@
 import type { BackupLock } from '@quorate/backup/files/lock.io'
 import { type BackupManifest, shardName } from '@quorate/backup/files/manifest'
 import type { Pruned } from '@quorate/backup/files/prune'
+import type { FoundDamage } from '@quorate/backup/files/writer'
 import type { BackupResult, OnlineBackupOptions } from '@quorate/backup/online/online-backup'
 import { reportIn } from '@quorate/backup/replay/report'
+import type { SalvageResult } from '@quorate/backup/salvage/salvage'
 import { limits } from '@quorate/node/limits/limits'
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { counted, durationText, roughSizeText } from '@quorate/node/text/units'
@@ -36,6 +38,7 @@ type Settings = Pick<
 
 /** A wait shorter than this is usually an election, and is not mentioned. */
 const quietMs = 3000
+const damageLinesMax = 10
 const salvageFlags = ['data', 'keep', 'partial', 'output']
 
 export function defineCreate(backup: CliCommand): void {
@@ -86,7 +89,7 @@ async function runCreate(
     if (!signal.aborted) throw error
     throw new InterruptedError('no backup was added, and the next run reuses what was copied')
   })
-  const { backup, readBytes, reusedBytes, shortLogs, pruned } = result
+  const { backup, readBytes, reusedBytes, shortLogs, pruned, damage } = result
   const summary = summaryOf(backup.manifest)
   const report = reportIn(backup.manifest)
   const incomplete = shortLogs.map(({ shard: { shard, topic, end }, reason }) => ({
@@ -108,6 +111,7 @@ async function runCreate(
   const removed = pruned?.removedBackups ?? []
   const json = { ...summary, readBytes, reusedBytes, incomplete, removed, report }
   printResult(options.output, json, lines.map(printable).join('\n'))
+  warnOfDamage(damage, pruned)
   failIfNotPruned(pruned)
 }
 
@@ -140,14 +144,46 @@ async function runSalvage(
   const keep = optionalWholeNumber('--keep', options.keep, 1)
   const settings = { folder: targetFolderOf(folder), keep, partial: options.partial }
   const { backUpStoppedNode } = await import('./salvage.ts')
-  const { backup, report, pruned } = await backUpStoppedNode(data, settings)
+  const result = await backUpStoppedNode(data, settings)
+  const { backup, report, pruned, damage } = result
   const summary = summaryOf(backup.manifest)
   const lines = [createdLine(summary), ...prunedLines(pruned), '', ...reportLines(report)]
   const json = { ...summary, removed: pruned?.removedBackups ?? [], report }
   printResult(options.output, json, lines.map(printable).join('\n'))
   if (options.output !== 'table')
     for (const line of historyLines(report)) process.stderr.write(`${line}\n`)
+  warnOfDamage(damage, pruned)
+  failIfNothingCopied(result)
   failIfNotPruned(pruned)
+}
+
+/** Fails the command, so that nobody erases a disk whose records are in no backup. A node that is only behind is no failure. */
+function failIfNothingCopied({ node, nothingCopied }: SalvageResult): void {
+  if (nothingCopied === undefined) return
+  const texts = {
+    'other-history': `nothing was copied from ${node}, because it has another history than this backup directory\nnext: keep its data directory, and run the command again with an empty backup directory`,
+    'no-partitions': `no records were copied from ${node}, because it has no readable replica of any partition\nnext: check that --data names the node's original directory, and run the command on each other surviving node with the same backup directory`,
+    behind: `nothing was copied from ${node}, because the backup directory has a later version of each of its logs`,
+  }
+  process.stderr.write(`${texts[nothingCopied]}\n`)
+  if (nothingCopied !== 'behind') process.exitCode = 1
+}
+
+/** The new backup is whole in any case, so damage to the files of earlier ones does not fail the command. */
+function warnOfDamage(damage: readonly FoundDamage[], pruned: Pruned | undefined): void {
+  const untold = damage.filter(
+    ({ error }) => !pruned?.blockedBy.some(({ path }) => path === error.path),
+  )
+  for (const { error, isRepaired } of untold.slice(0, damageLinesMax)) {
+    const outcome = isRepaired ? 'it has been written again' : 'the new backup does not use it'
+    process.stderr.write(`warning: ${printable(error.detail ?? error.message)}; ${outcome}\n`)
+  }
+  if (untold.length > damageLinesMax)
+    process.stderr.write(`warning: ${untold.length} files were missing or damaged in all\n`)
+  if (untold.length > 0)
+    process.stderr.write(
+      'next: check the disk of the backup directory, and check the earlier backups with quorate backup verify --all\n',
+    )
 }
 
 function createdLine({ id, kind, partitions, sizeBytes }: BackupSummary): string {
@@ -216,6 +252,7 @@ async function copyCluster(
       notes.progressed()
       bar.show('copying', doneBytes, totalBytes)
     },
+    checking: (doneBytes, totalBytes) => bar.show('checking', doneBytes, totalBytes),
     waiting: notes.waiting,
   }
   return new Promise<BackupResult>((resolve, reject) => {
