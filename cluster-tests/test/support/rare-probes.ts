@@ -7,7 +7,6 @@ const rare: ReadonlySet<ProbeName> = new Set<ProbeName>([
   'background.metrics',
   'client.redirected',
   'compaction.yielded-to-group',
-  'delivery.among-survivors',
   'held.ended-while-copied',
   // Only plans with small tables fill them: test/full/small-tables.test.ts has them.
   ...probeNames.filter((name) => name.startsWith('limit.')),
@@ -55,12 +54,13 @@ const rare: ReadonlySet<ProbeName> = new Set<ProbeName>([
 /** What needs more time than an ordinary plan has. */
 const ofOtherKind: Readonly<Partial<Record<ProbeName, PlanKind>>> = {
   'background.scrub': 'sim-life',
+  'delivery.among-survivors': 'sim-streams',
   'storage.index-thinned': 'sim-mixed',
 }
 
 function kindOf(name: ProbeName): PlanKind {
   if (name.startsWith('held.')) return 'sim-held'
-  return name.startsWith('delivery.') ? 'sim-groups' : (ofOtherKind[name] ?? 'sim')
+  return ofOtherKind[name] ?? (name.startsWith('delivery.') ? 'sim-groups' : 'sim')
 }
 
 /** What the plans of a kind must meet, and these did not. */

@@ -27,6 +27,11 @@ export function withCompaction(base: Plan): fc.Arbitrary<Plan> {
   return fc.noBias(drawn).map((compaction) => ({ ...base, compaction: { ...compaction, everyMs } }))
 }
 
+export function withNewGroups(plan: Plan): Plan {
+  const { compaction, groups } = plan
+  return compaction && !groups ? { ...plan, compaction: { ...compaction, newGroups: 1 } } : plan
+}
+
 const quiet: Plan = {
   ...calm,
   workload: { ...calm.workload, durationMs: 4_000, partitions: 1, everyMs: 500 },

@@ -2,7 +2,7 @@
 // section for each feature that stream processors rely on.
 import fc from 'fast-check'
 import type { Plan } from '../../simulator/plan/plan.ts'
-import { compactionScenes, withCompaction } from './compaction-plans.ts'
+import { compactionScenes, withCompaction, withNewGroups } from './compaction-plans.ts'
 import { growthScenes, withGrowth } from './growth-plans.ts'
 import { kafkaTransactionScenes, withKafkaTransactions } from './kafka-transaction-plans.ts'
 
@@ -19,6 +19,8 @@ const scenesEvery = 101
 
 /** Returns a generator of the plans for a seed. `kafkaPlan` is called only if the seed draws no scene. */
 export function streamsPlans(seed: number, kafkaPlan: () => Plan): fc.Arbitrary<Plan> {
-  const base = { ...(scenes[(seed % scenesEvery) - 1] ?? kafkaPlan()), seed }
-  return features.reduce((plans, feature) => plans.chain(feature), fc.constant<Plan>(base))
+  const scene = scenes[(seed % scenesEvery) - 1]
+  const base = fc.constant<Plan>({ ...(scene ?? kafkaPlan()), seed })
+  const plans = features.reduce((drawn, feature) => drawn.chain(feature), base)
+  return scene === undefined ? plans.map(withNewGroups) : plans
 }

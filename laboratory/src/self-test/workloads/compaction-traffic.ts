@@ -12,6 +12,7 @@ import { compactedTopicName, type PlanCompaction } from '../../simulator/plan/pl
 import type { BackupImage } from '../checkers/backup-image.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
 import { TableClients } from './table-clients.ts'
+import { TableLoaders } from './table-loaders.ts'
 import type { Workload } from './workload.ts'
 
 const topic = compactedTopicName
@@ -35,6 +36,7 @@ export class CompactionTraffic {
   readonly #workload: Workload
   readonly #ledger: TableLedger
   readonly #clients: TableClients
+  readonly #loaders: TableLoaders | undefined
   /** Whether a group consumes the topic. None does in a plan with `groups`, whose checkers expect no other group. */
   readonly #hasGroup: boolean
   #isCalm = false
@@ -52,6 +54,8 @@ export class CompactionTraffic {
     this.#hasGroup = plan.group === 1 && cluster.plan.groups === undefined
     this.#ledger = ledgerOf(cluster, rulesOf(plan, hasTrueClocks(cluster.plan)), this.#count)
     this.#clients = new TableClients(cluster, this.#ledger, workload.reader, this.#count)
+    if (plan.newGroups === 1 && cluster.plan.groups === undefined)
+      this.#loaders = new TableLoaders(cluster, this.#ledger, workload.reader, this.#count)
     cluster.compaction.ledger = this.#ledger
     cluster.compaction.onEvent = (event) => {
       if (this.#ledger.end > 0 && countedEvents.has(event)) this.#count(event)
@@ -95,6 +99,12 @@ export class CompactionTraffic {
     const deletesNow = (): boolean => deletes && ++reads % 3 === 0
     this.#readAgainAndAgain((done) => this.#clients.readNatively(0, done))
     this.#readAgainAndAgain((done) => this.#clients.readByKafka(0, deletesNow(), done))
+    if (this.#loaders !== undefined) {
+      this.#readAgainAndAgain((done) => {
+        this.#loaders?.load()
+        done()
+      })
+    }
     if (this.#plan.alters === 0) return
     const thirdMs = Math.floor(durationMs / 3)
     const alterBack = (): void =>
@@ -115,6 +125,7 @@ export class CompactionTraffic {
     const { segmentMs, retentionMs } = this.#plan
     const isIdle = (): boolean => this.#runningReaders + this.#openAlterations === 0
     expectSoon(cluster, isIdle, 'a reader or an alteration does not end')
+    if (this.#loaders !== undefined) awaitLoad(cluster, this.#loaders)
     const written = ledger.nextOffset
     if (this.#hasGroup) {
       // Retention may delete records before the group's cursor exists.
@@ -130,6 +141,7 @@ export class CompactionTraffic {
       expectSoon(cluster, isCovered, `no pass reaches the offset ${written}`)
     }
     readExactly(cluster, ledger, clients)
+    if (this.#loaders !== undefined) loadOnce(cluster, this.#loaders)
     clients.close()
     // Stop checking entries, because the later checks of an operator's mistake make the log diverge on purpose.
     if (cluster.plan.mistake !== undefined) cluster.compaction.ledger = undefined
@@ -167,6 +179,10 @@ export class CompactionTraffic {
         expectSoon(cluster, () => clients.unsettled === 0, 'sends do not settle')
       }
       readExactly(cluster, ledger, clients)
+      if (this.#loaders !== undefined) {
+        const count = (what: string): void => this.#count(`${what} after a restore`)
+        loadOnce(cluster, new TableLoaders(cluster, ledger, machine, count))
+      }
       clients.close()
       if (ledger.end > nextOffset) this.#count('passes across a gap')
     }
@@ -244,6 +260,15 @@ function expectSoon(cluster: SimulatedCluster, condition: () => boolean, failure
   const holds = cluster.waitUntil(condition, stepMs)
   if (!holds && !cluster.violated) cluster.alarms.push(`in the compacted topic, ${failure}`)
   return holds
+}
+
+function awaitLoad(cluster: SimulatedCluster, loaders: TableLoaders): void {
+  expectSoon(cluster, () => !loaders.isLoading, 'a new group does not reach the end')
+}
+
+function loadOnce(cluster: SimulatedCluster, loaders: TableLoaders): void {
+  loaders.load()
+  awaitLoad(cluster, loaders)
 }
 
 /** Reads the table with both protocols. Neither reader may receive a record that was removed before it began. */

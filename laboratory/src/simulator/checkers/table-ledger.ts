@@ -7,7 +7,7 @@ import { changesOf } from '@quorate/node/partition/parts/change-codec'
 import { decodeLogStart, type LogStart } from '@quorate/node/replication/log-start'
 import { batchesOf } from '@quorate/node/storage/log/compound-entry'
 import { EntryType, type LogEntry } from '@quorate/node/storage/log/log-entry'
-import { type Chunks, decodeBatch, joinChunks } from '@quorate/protocol'
+import { type Chunks, type DecodedRecord, decodeBatch, joinChunks } from '@quorate/protocol'
 
 export interface TableRecord {
   readonly offset: number
@@ -52,12 +52,15 @@ interface Row extends TableRecord {
 const decoder = new TextDecoder()
 const textOf = (bytes: Uint8Array | null): string | null => bytes && decoder.decode(bytes)
 
+export function tableRecordOf(record: DecodedRecord): TableRecord {
+  const { offset, key, value, timestampMs, headers } = record
+  const fields = headers.map((header) => [header.key, textOf(header.value)])
+  const content = JSON.stringify([textOf(key), textOf(value), timestampMs, fields])
+  return { offset, key: textOf(key), isTombstone: key !== null && value === null, content }
+}
+
 export function tableRecordsIn(batch: Chunks): TableRecord[] {
-  return decodeBatch(batch).map(({ offset, key, value, timestampMs, headers }) => {
-    const fields = headers.map((header) => [header.key, textOf(header.value)])
-    const content = JSON.stringify([textOf(key), textOf(value), timestampMs, fields])
-    return { offset, key: textOf(key), isTombstone: key !== null && value === null, content }
-  })
+  return decodeBatch(batch).map(tableRecordOf)
 }
 
 export function tableStepOf(entry: LogEntry): TableStep {
@@ -83,6 +86,8 @@ export class TableLedger {
   floor = 0
   /** The offsets below this one are covered. It is 0 while the partition has only original records. */
   end = 0
+  /** The original entries of the offsets below this one have been deleted. */
+  logStart = 0
   /** The highest offset below which a client has asked to delete the records. */
   deletedBelow = 0
   readonly #rules: TableRules
@@ -115,6 +120,18 @@ export class TableLedger {
 
   recordAt(offset: number): TableRecord | undefined {
     return this.#rows.get(offset)
+  }
+
+  /**
+   * Returns the last record of each key among those below `end`, and the records without a key. It leaves out what
+   * retention or DeleteRecords has removed.
+   */
+  tableAt(end: number): TableRecord[] {
+    const isLast = ({ key, offset }: Row): boolean =>
+      (this.#laterOf(key, offset)[0]?.offset ?? end) >= end
+    return [...this.#rows.values()].filter(
+      (row) => row.offset >= this.floor && row.offset < end && isLast(row),
+    )
   }
 
   apply(step: TableStep): void {
@@ -230,6 +247,7 @@ export class TableLedger {
       this.#report(`entry ${index} deletes the record ${young.offset}, which has not expired`)
     if (dropped.some(({ isCovered }) => isCovered)) this.#count('deletions of survivors')
     this.floor = Math.max(this.floor, floor)
+    this.logStart = Math.max(this.logStart, start.offset)
     const lost = this.#live(0, Infinity).find((row) => row.index <= start.index)
     if (lost) this.#report(`entry ${index} deletes the segment with the record ${lost.offset}`)
     if (start.offset > this.end) this.end = 0

@@ -23,6 +23,8 @@ export const compactionFields = {
   alters: s.between(0, 1),
   /** With 1, a native group consumes the topic, unless the plan has `groups`. */
   group: s.between(0, 1),
+  /** With 1, one new native group after another loads the compacted table, unless the plan has `groups`. */
+  newGroups: s.optional(s.between(0, 1)),
 }
 
 export interface PlanCompaction extends Shape<typeof compactionFields> {}
