@@ -312,6 +312,21 @@ describe('quorate cert', () => {
     expect(statSync(file)).toMatchObject({ uid, gid, mode })
   })
 
+  test('trust warns if a file keeps none of its authorities, but not during a rotation', async () => {
+    await formatSecure()
+    const [own, other] = [read('ca.pem'), (await newAuthority('0'.repeat(16))).certificates[0]!]
+    const write = vi.spyOn(process.stderr, 'write').mockImplementation(() => true)
+    const warns = (before: string, after: string): boolean => {
+      write.mockClear()
+      writeFileSync(join(root, 'ada.json'), JSON.stringify({ token: 't', ca: before }))
+      writeFileSync(join(root, 'next.pem'), after)
+      runTrust(join(root, 'next.pem'), [join(root, 'ada.json')])
+      return write.mock.calls.join('').includes('ada.json trusts none of its earlier authorities')
+    }
+    expect([warns(own, own + other), warns(own + other, other)]).toEqual([false, false])
+    expect(warns(own, other)).toBe(true)
+  })
+
   test('trust changes nothing if it is given a key or any other wrong file', async () => {
     await formatSecure()
     const before = JSON.stringify({ token: 't' })

@@ -80,6 +80,16 @@ test('the plan names the backup, the command says what to watch for, and a node 
   expect(existsSync(join(data, 'tls.pem'))).toBe(true)
 })
 
+test('formatting warns if the plan is old enough to have been used for a rehearsal', async () => {
+  const plan = join(root, 'old.json')
+  await format({ newPlan: plan, nodes, backup, backupId })
+  const formatAs = (node: string) => format({ plan, node, data: join(root, `old-${node}`), backup })
+  expect(await formatAs('n1')).not.toContain('warning')
+  const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 3 * 86_400_000)
+  onTestFinished(() => now.mockRestore())
+  expect(await formatAs('n2')).toContain('warning: this plan was written 3d ago')
+})
+
 test('a salvaged backup is restored only after a confirmation', async () => {
   const plan = join(root, 'salvaged.json')
   await expect(format({ newPlan: plan, nodes, backup })).rejects.toThrow(/is salvaged.*add --yes/)

@@ -7,7 +7,7 @@ import { restoreNode } from '@quorate/backup/restore/restore-node'
 import { planRestore, type RestoreSummary } from '@quorate/backup/restore/restore-plan'
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import type { ClusterPlan } from '@quorate/node/storage/folder/plan'
-import { counted } from '@quorate/node/text/units'
+import { counted, roughDurationText } from '@quorate/node/text/units'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { progressBar } from '../backup/progress.ts'
 import { reportLines } from '../backup/report-text.ts'
@@ -111,6 +111,18 @@ const unusableBackup: ReadonlySet<ErrorCode> = new Set([
   'QUORATE_BACKUP_FOREIGN',
 ])
 
+/** A plan that is older than this when a node is formatted may be left over from a rehearsal. */
+const freshPlanMs = 3_600_000
+
+function warnOfOldPlan({ restore }: ClusterPlan): void {
+  const ageMs = Date.now() - (restore?.timeMs ?? Infinity)
+  if (ageMs <= freshPlanMs) return
+  process.stderr.write(
+    `warning: this plan was written ${roughDurationText(ageMs)} ago. If another cluster has run from it, such as a rehearsal, write a new plan and format every node again, ` +
+      'because two clusters from one plan give the same offsets to different records\n',
+  )
+}
+
 /** Formats a founding node's data directory from the backup that the plan names. */
 export function formatFromBackup(
   plan: ClusterPlan,
@@ -118,6 +130,7 @@ export function formatFromBackup(
   data: string,
   backup: string,
 ): void {
+  warnOfOldPlan(plan)
   const bar = progressBar()
   const progress = (doneBytes: number, totalBytes: number): void =>
     bar.show('restoring', doneBytes, totalBytes)

@@ -20,6 +20,7 @@ export function runTrust(authorityFile: string, files: readonly string[]): void 
   const certificates = readAuthorities(authorityFile)
   const ca = certificates.join('')
   const changes = files.map((file) => ({ file, text: withAuthority(file, ca) }))
+  const estranged = files.filter((file) => losesAllAuthorities(file, certificates))
   const names = certificates.map(({ subject }) => `"${printable(commonName(subject))}"`)
   const trusted = names.length > namesMax ? `${names.length} authorities` : names.join(' and ')
   for (const { file, text } of changes) {
@@ -33,7 +34,21 @@ export function runTrust(authorityFile: string, files: readonly string[]): void 
     }
     process.stderr.write(`${file} now trusts only ${trusted}\n`)
   }
+  for (const file of estranged) {
+    process.stderr.write(
+      `warning: ${file} trusts none of its earlier authorities, so it can no longer connect to a cluster that uses one of them; ` +
+        `to undo that, run quorate cert trust with that cluster's ca.pem\n`,
+    )
+  }
   process.stderr.write('a running program reads its file again when it next connects\n')
+}
+
+/** Returns true if the file has authorities, and none of them is among the new ones. A rotation always keeps one. */
+function losesAllAuthorities(file: string, certificates: readonly X509Certificate[]): boolean {
+  const { ca }: { readonly ca?: unknown } = fieldsIn(readFileSync(file)) ?? {}
+  if (typeof ca !== 'string' || !ca.includes('BEGIN CERTIFICATE')) return false
+  const before = ca.replaceAll(/\s/g, '')
+  return !certificates.some(({ raw }) => before.includes(raw.toString('base64')))
 }
 
 function readAuthorities(file: string): readonly X509Certificate[] {
