@@ -1,6 +1,7 @@
 // Tests native groups that start among, or are reset to, the survivors of compaction. Guarantee 83.
 import { apiSubject, type JoinRequest, type TakenRecord, type Verb } from '@quorate/protocol'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Storage } from '../../src/storage/storage.ts'
 import { jsonBytes } from '../handlers/fake-node.ts'
 import { TopicsClient } from '../kafka/topics-rig.ts'
 import type { TestClusterOptions } from '../node/cluster.ts'
@@ -140,6 +141,19 @@ test('a tombstone does not expire while a group is reading the survivors', () =>
   rig.cluster.pass(100_000)
   const offsets = offsetsOf(rig.member(topics[0]).drain())
   expect(offsets.slice(0, 4)).toEqual([...cold.slice(1), offset])
+})
+
+test('a running pass stops when a group starts among the survivors', () => {
+  const rig = new LoadingRig({ segmentMs: 1000 })
+  rig.cluster.pass(20_000)
+  rig.send('a', padding)
+  const refusing = vi.spyOn(Storage.prototype, 'writable').mockReturnValue('QUORATE_OVERLOADED')
+  onTestFinished(() => refusing.mockRestore())
+  rig.cluster.pass(17_000)
+  const member = rig.join()
+  refusing.mockRestore()
+  rig.cluster.pass(3000)
+  expect(coldOf(member.drain())).toEqual(cold)
 })
 
 test.each([
