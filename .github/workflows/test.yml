@@ -54,6 +54,12 @@ jobs:
       - run: .ci/install helm
       - run: npm ci
       - run: .ci/install kafka
+      # The last version in the list becomes `python3`.
+      - uses: actions/setup-python@v6
+        with:
+          python-version: |
+            3.15
+            3.11
       - run: .ci/install ruff
       - run: .ci/install python
       - run: .ci/lint

@@ -1,10 +1,9 @@
 """Fixtures for the locked cluster that python-client.test.ts starts. Its folder is the working directory."""
 
 import threading
-import uuid
 
 import pytest
-from support import Proxy, admin
+from support import CLIENTS, Proxy, new_topic
 
 from quorate import Client
 
@@ -18,9 +17,13 @@ def client():
 @pytest.fixture
 def topic():
     """A new topic. Tests use its name for their group too."""
-    name = f"app-{uuid.uuid4().hex}"
-    admin("PUT", f"/topics/{name}", {"partitions": 3})
-    return name
+    return new_topic()
+
+
+@pytest.fixture(params=CLIENTS)
+def kind(request):
+    """Runs a test with each of the two client classes."""
+    return CLIENTS[request.param]
 
 
 @pytest.fixture
@@ -39,5 +42,6 @@ def short_polls(monkeypatch):
 
 
 def pytest_collection_modifyitems(items):
-    """The node that test_failover.py kills stays down, so that file runs last."""
-    items.sort(key=lambda item: item.path.name == "test_failover.py")
+    """test_stalls.py waits while the other tests run. The node that test_failover.py kills stays down."""
+    places = {"test_stalls_begin": -1, "test_stalls.py": 1, "test_failover.py": 2}
+    items.sort(key=lambda item: places.get(item.name, places.get(item.path.name, 0)))

@@ -1,21 +1,29 @@
 """Reaches the test cluster without the client, and provides a proxy that can lose or change replies."""
 
+import asyncio
 import json
 import os
+import signal
 import ssl
+import subprocess
+import sys
+import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from http.client import HTTPSConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+
+from quorate import AsyncClient, Client
 
 NODES = os.environ["QUORATE_HTTP_NODES"].split(",")
 ADMIN_FILE = Path("admin.json").resolve()
 ADMIN = json.loads(ADMIN_FILE.read_text())
 TLS = ssl.create_default_context(cadata=ADMIN["ca"])
 WAIT_SECONDS = 60
+TWO_ATTEMPTS = {"retry": {"attempts": 2, "backoffMs": [1]}}
 
 
 def forward(method, path, body, media_type="application/json"):
@@ -40,6 +48,16 @@ def lag(group):
     return admin("GET", f"/groups/{group}")["topics"][0]["lag"]
 
 
+def dead_letters(group):
+    return {each.get("key"): each for each in admin("GET", f"/groups/{group}/dead-letters")["deadLetters"]}
+
+
+def new_topic():
+    name = f"app-{os.urandom(16).hex()}"
+    admin("PUT", f"/topics/{name}", {"partitions": 3})
+    return name
+
+
 def until(condition):
     deadline = time.monotonic() + WAIT_SECONDS
     while not condition():
@@ -57,6 +75,70 @@ def working(client, topic, handler, **options):
         finally:
             stop.set()
             worker.result()
+
+
+class Bridge:
+    """Gives an AsyncClient the methods of Client. Each call runs in an event loop of its own."""
+
+    def __init__(self, *arguments, **options):
+        self._client = AsyncClient(*arguments, **options)
+
+    def __getattr__(self, name):
+        return lambda *arguments, **options: asyncio.run(getattr(self._client, name)(*arguments, **options))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+
+CLIENTS = {"Client": Client, "AsyncClient": Bridge}
+
+
+class Program:
+    """Runs Python in a process group of its own, and kills that group at the end of the `with` block."""
+
+    def __init__(self, *arguments, prefix=(), **options):
+        self._file = tempfile.NamedTemporaryFile()  # noqa: SIM115
+        command = [*prefix, sys.executable, "-u", *arguments]
+        self.process = subprocess.Popen(
+            command, stdout=self._file, stderr=self._file, start_new_session=True, **options
+        )
+
+    @property
+    def output(self):
+        return Path(self._file.name).read_text()
+
+    def wait_for(self, text):
+        with suppress(AssertionError):
+            until(lambda: text in self.output or self.process.poll() is not None)
+        assert text in self.output
+
+    def ended(self, code=0):
+        with suppress(subprocess.TimeoutExpired):
+            self.process.wait(WAIT_SECONDS)
+        assert self.process.returncode == code, self.output
+        return self.output
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        with suppress(ProcessLookupError):
+            os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+        self._file.close()
+
+
+def output_of(code, *arguments, **options):
+    with Program("-c", code, *arguments, **options) as program:
+        return program.ended()
+
+
+def children(process):
+    lists = Path(f"/proc/{process}/task").glob("*/children")
+    return [int(child) for each in lists for child in each.read_text().split()]
 
 
 class Proxy(ThreadingHTTPServer):

@@ -1,39 +1,46 @@
 """Wrong addresses, credentials and rights raise errors that name the cause."""
 
-import asyncio
 import json
 import os
 import socket
-import subprocess
-import sys
+import threading
+import time
+from contextlib import closing
+from http.client import HTTPSConnection
 from importlib.resources import files
 from pathlib import Path
 
 import pytest
-from support import NODES, TLS, WAIT_SECONDS, refusal, stored
+from support import CLIENTS, NODES, TLS, WAIT_SECONDS, output_of, refusal, stored
 
-from quorate import AsyncClient, Client, QuorateError
+from quorate import Client, QuorateError
+from quorate._transport import IDLE_SECONDS
 
 NATS = os.environ["QUORATE_SERVER"].split(",")[0].split("//")[-1]
 APP = json.loads(Path("app.json").read_text())
 
 
 def assert_refused(cause, servers=None, **options):
-    for call in (
-        lambda client: client.send("secret", 1),
-        lambda client: client.consume("secret", print, group="app-a"),
-    ):
-        with pytest.raises(QuorateError, match=cause) as raised, Client(servers, **options) as client:
-            call(client)
-        assert raised.value.outcome == "not-applied"
-        assert "hunter2" not in str(raised.value)
-        assert raised.value.message.count("check ") <= 1
+    calls = (lambda client: client.send("secret", 1), lambda client: client.consume("secret", print, group="app-a"))
+    for kind, call in zip(CLIENTS.values(), calls, strict=True):
+        assert_call_refused(cause, kind, call, servers, options)
+    assert_call_refused(cause, Client, calls[1], servers, options)
+
+
+def assert_call_refused(cause, kind, call, servers, options):
+    with pytest.raises(QuorateError, match=cause) as raised, kind(servers, **options) as client:
+        call(client)
+    assert raised.value.outcome == "not-applied"
+    assert "hunter2" not in str(raised.value)
+    assert raised.value.message.count("check ") <= 1
 
 
 @pytest.mark.parametrize(
     ("address", "cause"),
     [
         (f"nats://{NATS}", "is a NATS address"),
+        (f"nats://{NATS}?token=hunter2", "is a NATS address"),
+        ([("127.0.0.1", 8222)], "list of texts"),
         (f"tls://{NATS}", "is a NATS address"),
         (f"https://{NATS}", "is a NATS port"),
         (f"https://app:hunter2@{NATS}", "must not contain a login"),
@@ -68,6 +75,7 @@ def test_environment_with_only_nats_addresses(monkeypatch):
         (None, "No such file"),
         ("hunter2", "is not JSON"),
         ('{"nkeySeed": "hunter2"}', "NKey"),
+        ('{"token": "hunter2\\nhunter2"}', "line break"),
         (json.dumps(APP | {"ca": "hunter2"}), "PEM"),
         (json.dumps(APP | {"ca": None}), "certificate that is not trusted"),
         (json.dumps(APP | {"password": "hunter2"}), "QUORATE_AUTHENTICATION.*login.json"),
@@ -98,41 +106,58 @@ def test_rotated_credentials_need_no_restart(tmp_path, topic):
     assert stored(topic) == [2]
 
 
-def test_parent_and_child_both_send_after_a_fork(topic):
-    program = f"""
-import os, signal, threading, quorate
-client = quorate.Client()
-client.send({topic!r}, 1, key="k")
-inside, forked = threading.Event(), threading.Event()
-def hold_lock(inner):
-    inside.set()
-    forked.wait()
-    return inner.cancel({topic!r}, timer="none")
-threading.Thread(target=client._run, args=[hold_lock]).start()
-inside.wait()
-is_parent = os.fork()
-signal.alarm({WAIT_SECONDS})
-if is_parent:
-    forked.set()
-    os.wait()
-    client.send({topic!r}, 0, timer="is not repeated if the child has broken the connection", delay="4m")
-client.send({topic!r}, 2, key="k")
+def test_client_drops_an_idle_connection_before_the_node_does():
+    with closing(HTTPSConnection(NODES[0].removeprefix("https://"), context=TLS)) as connection:
+        connection.request("GET", "/api/session")
+        assert IDLE_SECONDS < int(connection.getresponse().headers["Keep-Alive"].removeprefix("timeout="))
+
+
+def test_connection_is_reused_until_it_is_idle_or_closed(client, topic, monkeypatch):
+    opened, connect = [], socket.socket.connect
+    monkeypatch.setattr(socket.socket, "connect", lambda own, to: opened.append(own.dup()) or connect(own, to))
+    # Without a producer, this timer is not repeated, so it fails if it is sent over a dead connection.
+    monkeypatch.setattr("quorate._producers.monotonic", lambda: -float("inf"))
+    client._own().sender._producers._unavailable_until = 0
+    for value in range(3):
+        client.send(topic, value, timer="a", delay="1m")
+    assert len(opened) == 1
+    opened[0].shutdown(socket.SHUT_RDWR)
+    client.send(topic, 3, timer="a", delay="1m")
+    assert len(opened) == 2
+    monkeypatch.setattr("quorate._socket_transport.IDLE_SECONDS", 0)
+    client.send(topic, 4, timer="a", delay="1m")
+    assert len(opened) == 3
+    for each in opened:
+        each.close()
+
+
+def test_timeout_also_limits_the_lookup_of_a_name(proxy, monkeypatch):
+    release = threading.Event()
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: release.wait(WAIT_SECONDS))
+    started = time.monotonic()
+    with pytest.raises(QuorateError, match="lookup of localhost has timed out"):
+        Client(f"localhost:{proxy.server_port}", timeout=0.1).send("app-a", 1)
+    release.set()
+    assert time.monotonic() - started < WAIT_SECONDS
+
+
+@pytest.mark.parametrize(("exempt", "warnings"), [("", 1), ("127.0.0.1", 0)])
+def test_proxy_variable_is_ignored_but_reported_once(proxy, topic, exempt, warnings):
+    program = """
+import asyncio, sys, quorate
+quorate.Client(sys.argv[1]).send(sys.argv[2], 1)
+asyncio.run(quorate.AsyncClient(sys.argv[1]).send(sys.argv[2], 1))
 """
-    command = [sys.executable, "-Wignore::DeprecationWarning", "-c", program]
-    assert subprocess.run(command, capture_output=True, check=False, timeout=WAIT_SECONDS).stderr == b""
-    assert stored(topic) == [1, 2, 2]
-
-
-def test_client_drops_an_idle_connection_before_the_node_does(topic):
-    async def main():
-        async with AsyncClient() as client:
-            await client.send(topic, 1)
-            session = client._nodes._session
-            async with session.get(f"{NODES[0]}/api/session", ssl=TLS) as response:
-                node_seconds = int(response.headers["Keep-Alive"].removeprefix("timeout="))
-            assert session.connector._keepalive_timeout < node_seconds
-
-    asyncio.run(main())
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        variables = {name: each for name, each in os.environ.items() if not name.lower().endswith("_proxy")}
+        variables |= {"HTTP_PROXY": f"http://a:hunter2@127.0.0.1:{reserved.getsockname()[1]}", "NO_PROXY": exempt}
+        output = output_of(program, proxy.url, topic, env=variables | {"PYTHONWARNINGS": "error"})
+    assert (
+        output
+        == warnings * "quorate ignores HTTP_PROXY and connects directly; add 127.0.0.1 to NO_PROXY to silence this\n"
+    )
+    assert stored(topic) == [1, 1]
 
 
 def test_wheel_is_typed():

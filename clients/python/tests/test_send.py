@@ -1,11 +1,13 @@
 """A record is stored once and unchanged, or the error says that the outcome is unknown."""
 
 import os
+import uuid
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, timezone
+from zoneinfo import ZoneInfo
 
 import pytest
-from support import admin, refusal, stored, until, working
+from support import admin, new_topic, refusal, stored, until, working
 
 from quorate import Client, QuorateError
 
@@ -49,7 +51,40 @@ def test_delay_until_a_time(client, topic):
     assert not client.cancel(topic, timer="none")
 
 
-def test_wrong_arguments_are_named(client, topic):
+def test_ordinary_python_values_are_accepted(client, topic):
+    name, messages = uuid.uuid4(), []
+    client.send(topic, 1, key=name, headers={"id": name}, idempotency_key=name)
+    assert client.send(topic, 1, key=str(name), idempotency_key=str(name)).duplicate
+    for zone, text in [(ZoneInfo("Europe/Berlin"), "Europe/Berlin"), (UTC, "UTC")]:
+        client.send(topic, 0, timer=name, cron="0 7 1 1 *", time_zone=zone)
+        assert client.send(topic, 0, timer=str(name), cron="0 7 1 1 *", time_zone=text).duplicate
+    assert client.cancel(topic, timer=name)
+    client.send(topic, 2, delay=timedelta(seconds=-5))
+    client.send(topic, 3, delay=datetime.now(UTC) - timedelta(seconds=5))
+    client.send(topic, 4, delay=timedelta(seconds=-5), timer="late")
+    client.send(topic, memoryview(b"5-5")[::2], codec="bytes")
+    with working(client, topic, messages.append, timeout=timedelta(minutes=1), settings=None, member=name):
+        until(lambda: len(messages) == 5)
+    assert sorted(each.value for each in messages) == [1, 2, 3, 4, 55]
+    assert [(each.key, each.headers) for each in messages if each.value == 1] == [(str(name), {"id": str(name)})]
+
+
+def test_expiry_of_a_received_record_is_not_passed_on(client, topic):
+    messages, other = [], new_topic()
+    client.send(topic, 1, ttl="1h", headers={"trace": "a"})
+    with working(client, topic, messages.append):
+        until(lambda: messages)
+    own = str(int(messages[0].headers["q-expires-at"]))
+    client.send(other, 1, key="k", headers={**messages[0].headers, "step": "2"})
+    client.send(other, 2, key="k", headers={"q-expires-at": own})
+    records = admin("GET", f"/topics/{other}/records")["records"]
+    assert [each["headers"] for each in records] == [{"trace": "a", "step": "2"}, {"q-expires-at": own}]
+
+
+def test_wrong_arguments_are_named(kind, topic):
+    client, deep = kind(), []
+    for _ in range(200_000):
+        deep = [deep]
     for value, options, cause in [
         (1, {"delay": 30}, "timedelta"),
         (1, {"delay": datetime.fromisoformat("2040-01-01")}, "time zone"),
@@ -57,6 +92,13 @@ def test_wrong_arguments_are_named(client, topic):
         (1, {"idempotencyKey": "a"}, "no option idempotencyKey"),
         (1, {"tombstone": True, "key": "a"}, "tombstone has no value"),
         (float("nan"), {}, "cannot encode"),
+        (deep, {}, "cannot encode"),
+        (1, {"key": "\ud83d"}, "key has an unpaired surrogate"),
+        (1, {"headers": [("a", "b")]}, "headers must be a dictionary"),
+        (1, {"headers": {b"a": "b"}}, "name of a header must be str"),
+        (1, {"idempotency_key": b"a"}, "idempotency_key must be str, not bytes"),
+        (1, {"ttl": timedelta(seconds=-5)}, "ttl must not be negative"),
+        (1, {"timer": "a", "cron": "0 7 * * *", "time_zone": timezone(timedelta(hours=2))}, "time_zone must be a name"),
         ("a" * 1_200_000, {}, "TOO_LARGE"),
         ("a" * 20_000_000, {}, "TOO_LARGE"),
     ]:
@@ -65,9 +107,9 @@ def test_wrong_arguments_are_named(client, topic):
     assert stored(topic) == []
 
 
-def test_lost_reply_does_not_double_a_record(proxy, topic):
+def test_lost_reply_does_not_double_a_record(kind, proxy, topic):
     admin("PATCH", f"/topics/{topic}", {"idempotencyWindowMs": 1000})  # A key would not help in so short a window.
-    with Client(proxy.url) as client:
+    with kind(proxy.url) as client:
         sent = []
         for value, options in enumerate([{}, {}, {"key": "a"}, {"delay": "1h"}, {"timer": "a", "delay": "1m"}]):
             proxy.lose_reply("/records")
@@ -122,7 +164,7 @@ def test_sends_go_on_in_a_topic_that_was_created_again(client, topic):
 
 
 def test_concurrent_sends_are_each_stored_once(client, topic, monkeypatch):
-    for module in ("_producers", "_async_client"):
+    for module in ("_producers", "_sender"):
         monkeypatch.setattr(f"quorate.{module}.SEQUENCE_MAX", 3)
     with ThreadPoolExecutor(16) as threads:
         sent = list(threads.map(lambda value: client.send(topic, value), range(200)))
@@ -173,13 +215,14 @@ def test_repeated_cancellation_spares_a_newer_timer(proxy, topic):
     assert len(pending(topic)) == 1
 
 
-def test_old_cluster_sets_a_far_timer_again_after_a_lost_reply(proxy, topic):
+def test_old_cluster_sets_a_far_timer_again_after_a_lost_reply_and_says_so(proxy, topic, caplog):
     proxy.rules["/producers"] = NO_ROUTE
     with Client(proxy.url) as client:
         for delay in ("5m", timedelta(days=14), datetime.now(UTC) + timedelta(hours=1)):
             proxy.lose_reply("/records")
             sent = client.send(topic, 1, timer="a", delay=delay)
             assert pending(topic) == [sent.id]
+    assert caplog.text.count(f"the timer 'a' of {topic} is set again") == 3
 
 
 def test_call_that_an_old_cluster_cannot_repeat_safely_has_an_unknown_outcome(proxy, topic):

@@ -7,15 +7,9 @@ import threading
 import time
 
 import pytest
-from support import WAIT_SECONDS, admin, lag, refusal, until, working
+from support import TWO_ATTEMPTS, WAIT_SECONDS, admin, dead_letters, lag, refusal, until, working
 
 from quorate import AsyncClient, Client, QuorateError, RetryAfterError, TerminalError
-
-TWO_ATTEMPTS = {"retry": {"attempts": 2, "backoffMs": [1]}}
-
-
-def dead_letters(group):
-    return {each["key"]: each for each in admin("GET", f"/groups/{group}/dead-letters")["deadLetters"]}
 
 
 def test_failures_are_stored_with_their_reasons(client, topic):
@@ -24,7 +18,7 @@ def test_failures_are_stored_with_their_reasons(client, topic):
         "TerminalError: never": TerminalError("never"),
         "RetryAfterError: wrong delay": RetryAfterError("wrong delay", "soon"),
         "SystemExit: 1": SystemExit(1),
-        "RuntimeError: the handler raised StopIteration": StopIteration(),
+        "StopIteration": StopIteration(),
     }
     seen = []
 
@@ -105,7 +99,7 @@ def test_retry_waits_for_the_thread_that_has_lost_its_lease(proxy, topic):
 
 
 @pytest.mark.parametrize("isolated", [False, True])
-def test_hung_thread_keeps_its_key_while_its_message_becomes_a_dead_letter(proxy, topic, isolated):
+def test_hung_thread_keeps_its_key_while_its_message_becomes_a_dead_letter(proxy, topic, isolated, caplog):
     seen, release = [], threading.Event()
 
     def handle(message):
@@ -119,6 +113,7 @@ def test_hung_thread_keeps_its_key_while_its_message_becomes_a_dead_letter(proxy
         until(lambda: seen and dead_letters(topic))
         release.set()
     assert seen == [1]
+    assert "has finished after its timeout" in caplog.text
     assert "an earlier handler of the same key" in dead_letters(topic)["k"]["error"]
 
 

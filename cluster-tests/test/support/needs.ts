@@ -10,7 +10,7 @@ import { isKafkaInstalled } from '../../src/kafka/apache-kafka.ts'
 import { powerCutProblem } from '../../src/power-cut/library.ts'
 import { canLimitMemory } from '../../src/process/memory-cgroup.ts'
 import { isPostgresInstalled } from '../../src/process/postgres-server.ts'
-import { pythonCommand } from '../../src/process/python.ts'
+import { newestPythonCommand, pythonCommand } from '../../src/process/python.ts'
 import { releasedProblem } from '../../src/released/released-program.ts'
 import { isNatsServerInstalled } from '../../src/stock-clients/nats-server.ts'
 import { isInstalled, languages } from '../../src/stock-clients/stock-client.ts'
@@ -135,9 +135,9 @@ const prerequisites = {
     advice: `curl is not installed. ${apt('curl')}`,
   },
   python: {
-    isMet: () => existsSync(pythonCommand),
+    isMet: () => existsSync(pythonCommand) && existsSync(newestPythonCommand),
     advice:
-      "The Python client's tools are not installed. Install Python 3.11 or newer with venv, then run .ci/install python.",
+      "The Python client's tools are not installed. Install Python 3.11 and 3.15, or micromamba, then run .ci/install python.",
   },
   schemathesis: {
     isMet: () => existsSync(schemathesisPython),

@@ -1,50 +1,62 @@
-"""The synchronous client. It runs an `AsyncClient` in a thread, so leases are extended even while handlers block."""
+"""The synchronous client. It needs no event loop, and only a worker starts lasting threads."""
 
-import asyncio
 import atexit
-import inspect
+import contextvars
 import os
-import signal
 import threading
-from collections.abc import Callable, Coroutine, Iterator
-from contextlib import contextmanager
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import timedelta
 from functools import partial
-from typing import Any, Self, TypeVar, Unpack
+from typing import Any, Self, Unpack
+from uuid import UUID
 
-from ._async_client import AsyncClient
-from ._config import CredentialsPath, Servers
-from ._errors import QuorateError, invalid
+from ._blocking import drive
+from ._config import CredentialsPath, Servers, seconds
+from ._errors import closed, log
+from ._nodes import Nodes
 from ._records import SendOptions, Sent
-from ._worker import ConsumeOptions, Handler
+from ._sender import Sender
+from ._signals import stop_at_signals
+from ._socket_transport import SocketTransport
+from ._tasks import Handler, check_handler
+from ._thread_tasks import ThreadTasks
+from ._worker import TICK_SECONDS, ConsumeOptions, Worker, current_worker
 
-Result = TypeVar("Result")
+
+@dataclass
+class OfProcess:
+    nodes: Nodes
+    sender: Sender
+    workers: set[Worker] = field(default_factory=set)
 
 
 class Client:
-    """A client that threads can share. It connects at the first call, and again after a fork.
+    """A client that threads and greenlets can share. It connects at the first call, and again after a fork.
 
     `servers` are the HTTP addresses of the nodes, and default to QUORATE_HTTP_NODES or QUORATE_SERVER. `credentials` is
     the path of a file, and defaults to QUORATE_CREDENTIALS. `send` and `cancel` retry for up to `timeout` seconds.
     """
 
-    def __init__(self, servers: Servers = None, *, credentials: CredentialsPath = None, timeout: float = 30) -> None:
-        self._create = partial(AsyncClient, servers, credentials=credentials, timeout=timeout)
+    def __init__(
+        self, servers: Servers = None, *, credentials: CredentialsPath = None, timeout: float | timedelta = 30
+    ) -> None:
+        self._servers, self._credentials, self._timeout = servers, credentials, seconds("timeout", timeout)
         self._create()  # This reports wrong arguments now instead of at the first call.
-        self._locks: dict[int, threading.Lock] = {}
-        self._by_process: dict[int, tuple[AsyncClient, asyncio.AbstractEventLoop]] = {}
-        self._is_closed = False
-        atexit.register(self.close)
+        self._by_process: dict[int, OfProcess] = {}
+        self._is_closing = False
 
     def send(self, topic: str, value: object, **options: Unpack[SendOptions]) -> Sent:
         """Stores a record once, and returns when a quorum has it on disk.
 
         If it raises a QuorateError whose `outcome` is "unknown", the record may have been stored.
         """
-        return self._run(lambda client: client.send(topic, value, **options))
+        return drive(self._own().sender.send(topic, value, options))
 
-    def cancel(self, topic: str, id: str | None = None, *, timer: str | None = None) -> bool:
+    def cancel(self, topic: str, id: str | None = None, *, timer: str | UUID | None = None) -> bool:
         """Cancels a delayed record by its id, or a timer or a schedule by its name. Returns False if it is too late."""
-        return self._run(lambda client: client.cancel(topic, id, timer=timer))
+        return drive(self._own().sender.cancel(topic, id, timer))
 
     def consume(self, topic: str, handler: Handler, *, group: str, **options: Unpack[ConsumeOptions]) -> None:
         """Calls `handler` in a pool of threads. A message is acknowledged if it returns, and retried if it raises.
@@ -52,38 +64,59 @@ class Client:
         The worker runs until `stop` is set, the client is closed or, in the main thread, SIGINT or SIGTERM arrives. It
         then finishes the messages that it has received.
         """
-        if inspect.iscoroutinefunction(handler):
-            raise invalid("an async handler needs AsyncClient")
-        with _on_signals(options.setdefault("stop", threading.Event()).set):
-            self._run(lambda client: client._work(topic, group, handler, options, in_threads=True))
+        check_handler(handler, can_await=False)
+        own = self._own()
+        worker = Worker(own.nodes, topic, group, handler, options)
+
+        def stop() -> None:
+            worker.is_stopping = True
+            if (event := options.get("stop")) is not None:  # Other workers may share it.
+                event.set()
+
+        own.workers.add(worker)
+        worker.is_stopping = self._is_closing
+        try:
+            with stop_at_signals(stop) as serve_signals:
+                _run(worker, topic, serve_signals)
+        finally:
+            own.workers.discard(worker)
+            if self._is_closing and not own.workers:
+                drive(own.nodes.close())
 
     def close(self) -> None:
-        """Stops the workers, waits for their handlers, and closes the connections. Do not call it in a handler."""
-        atexit.unregister(self.close)
-        if os.getpid() in self._by_process:
-            self._run(AsyncClient.close)
-        with self._lock():
-            self._is_closed = True
-            if own := self._by_process.pop(os.getpid(), None):
-                own[1].call_soon_threadsafe(own[1].stop)
+        """Stops the workers, waits for their handlers, and closes the connections.
 
-    def _lock(self) -> threading.Lock:
-        """Each process has its own lock, because a fork may copy a lock that another thread holds."""
-        return self._locks.setdefault(os.getpid(), threading.Lock())
+        In a handler, it returns at once, and the connections are closed when the workers have ended.
+        """
+        self._is_closing = True
+        if own := self._by_process.get(os.getpid()):
+            workers = own.workers.copy()
+            for worker in workers:
+                worker.is_stopping = True
+            if current_worker.get() not in workers:
+                for worker in workers:
+                    _finish(worker, os.getpid())
+                drive(own.nodes.close())
 
-    def _run(self, call: Callable[[AsyncClient], Coroutine[Any, Any, Result]]) -> Result:
-        with self._lock():
-            if self._is_closed:
-                raise QuorateError("QUORATE_CLOSED", "the client is closed")
-            if os.getpid() not in self._by_process:
-                pair = self._by_process[os.getpid()] = (self._create(), asyncio.new_event_loop())
-                threading.Thread(target=_serve, args=pair, name="quorate", daemon=True).start()
-            client, loop = self._by_process[os.getpid()]
-            future = asyncio.run_coroutine_threadsafe(call(client), loop)
-        try:
-            return future.result()
-        finally:
-            future.cancel()  # An exception such as KeyboardInterrupt must not leave the call running.
+    def _create(self) -> OfProcess:
+        nodes = Nodes(self._servers, self._credentials, SocketTransport())
+        return OfProcess(nodes, Sender(nodes, self._timeout))
+
+    def _own(self) -> OfProcess:
+        process = os.getpid()
+        if not (own := self._by_process.get(process)):
+            if self._is_closing:
+                raise closed()
+            own = self._by_process.setdefault(process, self._create())
+            for other in self._by_process.copy().keys() - {process}:  # A fork has copied their connections.
+                self._by_process.pop(other, None)
+        if own.nodes.is_closed:
+            raise closed()
+        return own
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A copy, such as one that `multiprocessing` passes to another process, opens its own connections."""
+        return self.__dict__ | {"_by_process": {}}
 
     def __enter__(self) -> Self:
         return self
@@ -92,27 +125,41 @@ class Client:
         self.close()
 
 
-def _serve(_client: AsyncClient, loop: asyncio.AbstractEventLoop) -> None:
-    """Runs the loop. This frame refers to the client, so that a forked child never finalizes its parent's connections."""
-    loop.run_forever()
-    # Other threads may still wait for calls, which now end with QUORATE_CLOSED.
-    loop.run_until_complete(asyncio.wait([loop.create_task(asyncio.sleep(0)), *asyncio.all_tasks(loop)]))
-    loop.close()
+def _run(worker: Worker, topic: str, serve_signals: Callable[[], None]) -> None:
+    """Runs the worker in other threads. The calling thread holds no lock, so a signal handler may use the client."""
+    context = contextvars.copy_context()
+    context.run(current_worker.set, worker)
+    tasks, ended, failures = ThreadTasks(context), threading.Event(), list[BaseException]()
 
+    async def main() -> None:
+        try:
+            await worker.run(tasks)
+        except BaseException as error:
+            failures.append(error)
+        ended.set()
 
-@contextmanager
-def _on_signals(stop: Callable[[], None]) -> Iterator[None]:
-    """Calls `stop` at the first SIGINT or SIGTERM, and lets the second one end the process."""
-
-    def on_signal(*_: object) -> None:
-        stop()
-        for number in previous:
-            signal.signal(number, signal.SIG_DFL)
-
-    numbers = (signal.SIGINT, signal.SIGTERM) if threading.current_thread() is threading.main_thread() else ()
-    previous = {number: signal.signal(number, on_signal) for number in numbers}
+    # Python does not wait for a daemon thread that has called `consume`.
+    finish, caller = partial(_finish, worker, os.getpid()), threading.current_thread()
+    atexit.register(finish)
     try:
-        yield
+        tasks.launch(main())
+        while not ended.wait(TICK_SECONDS):
+            serve_signals()
+            if caller is not threading.main_thread() and not threading.main_thread().is_alive():
+                if not worker.is_stopping and not caller.daemon:
+                    log.warning(
+                        "the worker of %s stops with the main thread; join its thread to keep it running", topic
+                    )
+                worker.is_stopping = True
     finally:
-        for number, handler in previous.items():
-            signal.signal(number, handler)
+        finish()  # After an exception such as SystemExit from a signal handler, the worker still finishes its messages.
+        atexit.unregister(finish)
+    if failures:
+        raise failures[0]
+
+
+def _finish(worker: Worker, process: int) -> None:
+    """Stops a worker and waits for it. It polls, because a signal handler that calls it must not wait for a lock."""
+    worker.is_stopping = True
+    while worker.is_running and os.getpid() == process:
+        time.sleep(0.01)

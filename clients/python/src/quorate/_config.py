@@ -5,10 +5,11 @@ import os
 import re
 import ssl
 from base64 import b64encode
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from datetime import timedelta
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 from ._errors import invalid
 
@@ -30,6 +31,8 @@ def read_login(path: CredentialsPath) -> Login:
         return Login()
     if str(path).lstrip().startswith("{"):
         raise invalid("credentials must be the path of a file, not its content")
+    if not isinstance(path, str | os.PathLike):
+        raise invalid(f"credentials must be the path of a file, not {type(path).__name__}")
     name, remedy = f"the credentials file {path}", "create one with `quorate user add NAME --out FILE`"
     try:
         fields = json.loads(Path(path).read_bytes())
@@ -39,6 +42,8 @@ def read_login(path: CredentialsPath) -> Login:
         raise invalid(f"{name} is not JSON; {remedy}") from None
     match fields:
         case {"token": str(token)}:
+            if not re.fullmatch(r"[ -~]*", token.strip()):
+                raise invalid(f"{name} is not valid: the token contains a line break or a character that is not ASCII")
             authorization = f"Bearer {token.strip()}"
         case {"user": str(user), "password": str(password)}:
             authorization = "Basic " + b64encode(f"{user}:{password}".encode()).decode()
@@ -58,7 +63,10 @@ def node_urls(servers: Servers, login: Login) -> list[str]:
         # A credentials file has only NATS addresses, and its secret must not go to a guessed address.
         default = "" if login.headers else DEV_CLUSTER
         servers = os.environ.get("QUORATE_HTTP_NODES") or os.environ.get("QUORATE_SERVER") or default
-    text = servers if isinstance(servers, str) else ",".join(servers)
+    parts = list(servers) if isinstance(servers, Iterable) and not isinstance(servers, str) else [servers]
+    if not all(isinstance(part, str) for part in parts):
+        raise invalid("servers must be a text or a list of texts, such as 'https://10.0.0.1:8222'")
+    text = ",".join(parts)
     if "@" in text:
         raise invalid("an address must not contain a login; use a credentials file")
     if not (addresses := text.replace(",", " ").split()):
@@ -66,7 +74,15 @@ def node_urls(servers: Servers, login: Login) -> list[str]:
     return [_url(address, login) for address in addresses]
 
 
+def seconds(name: str, given: object) -> float:
+    number = given.total_seconds() if isinstance(given, timedelta) else given
+    if not isinstance(number, int | float) or not number > 0:
+        raise invalid(f"{name} must be a number of seconds above 0, not {given!r}")
+    return number
+
+
 def _url(address: str, login: Login) -> str:
+    address = re.split("[?#]", address)[0]  # A query has no effect, and may contain a secret.
     try:
         url = urlsplit(address if "://" in address else f"{'https' if login.tls else 'http'}://{address}")
         port = ":8222" if url.port is None and "://" not in address else ""
@@ -78,4 +94,5 @@ def _url(address: str, login: Login) -> str:
     is_loopback = re.fullmatch(r"localhost|::1|127(\.\d+){3}", url.hostname)
     if url.scheme == "http" and (login.tls or (login.headers and not is_loopback)):
         raise invalid(f"{address} would get the credentials without TLS; use https://")
-    return f"{url.scheme}://{url.netloc}{port}{url.path.rstrip('/').removesuffix('/api/v1')}"
+    prefix = quote(url.path.rstrip("/").removesuffix("/api/v1"), safe="/%:")
+    return f"{url.scheme}://{url.netloc}{port}{prefix}"

@@ -1,12 +1,28 @@
-"""The error that the client raises, and the errors with which a handler decides what happens to its message."""
+"""The error that the client raises, the errors with which a handler decides about its message, and the logger."""
 
+import logging
 from datetime import timedelta
-from typing import Literal
+from typing import Any, Literal
 
 Outcome = Literal["not-applied", "unknown", "none"]
 
+log = logging.getLogger("quorate")
 
-class QuorateError(Exception):
+
+class _Portable(Exception):
+    """Can be pickled and copied even if a subclass has a constructor with other parameters."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _restore, (type(self), self.args), self.__dict__
+
+
+def _restore(kind: type[BaseException], args: tuple[object, ...]) -> BaseException:
+    error = kind.__new__(kind)
+    error.args = args
+    return error
+
+
+class QuorateError(_Portable):
     """A call has failed. `code` names the cause. If `outcome` is "unknown", the call may have taken effect anyway."""
 
     idempotency_key: str | None = None
@@ -23,17 +39,26 @@ class QuorateError(Exception):
         return f"{self.code}: {self.message}" + (" (the outcome is unknown)" if self.outcome == "unknown" else "")
 
 
-class TerminalError(Exception):
+class TerminalError(_Portable):
     """Raise this in a handler to make the message a dead letter at once."""
 
 
-class RetryAfterError(Exception):
+class RetryAfterError(_Portable):
     """Raise this in a handler to retry the message after `delay`, such as "30s", instead of the group's backoff."""
 
-    def __init__(self, message: str, delay: str | timedelta) -> None:
+    # `delay` has a default because some libraries rebuild an exception from its `args`.
+    def __init__(self, message: str, delay: str | timedelta | None = None) -> None:
         super().__init__(message)
         self.delay = delay
 
 
 def invalid(message: str) -> QuorateError:
     return QuorateError("QUORATE_INVALID_ARGUMENT", message)
+
+
+def closed() -> QuorateError:
+    return QuorateError("QUORATE_CLOSED", "the client is closed")
+
+
+def reword(error: QuorateError, message: str) -> None:
+    error.message, error.args = message, (error.code, message)

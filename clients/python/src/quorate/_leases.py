@@ -1,17 +1,14 @@
 """Extends and ends the leases of a worker. A request that fails is only logged, because its message is delivered again."""
 
-import asyncio
-import logging
-import traceback
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from time import monotonic
 
-from ._errors import QuorateError, RetryAfterError, TerminalError
-from ._nodes import Nodes
-from ._records import duration
-
-log = logging.getLogger("quorate")
+from ._errors import QuorateError, log
+from ._failures import is_terminal, reason_of, retry_delay
+from ._nodes import Nodes, segment
+from ._tasks import Tasks
 
 BATCH_MAX = 100
 # A lease lasts 30 seconds, which leaves time to find out that a node is frozen and to ask another.
@@ -27,17 +24,25 @@ class Lease:
     message_id: str
     received_at: float
     extended_at: float
+    """When the last extension was started."""
+    confirmed_at: float
+    """When the last extension that has succeeded was started. Both times begin as `received_at`."""
     has_started: bool = False
     has_ended: bool = False
+
+    @property
+    def path(self) -> str:
+        return f"/leases/{segment('lease', self.name)}"
 
     def needs_confirmation(self) -> bool:
         return not self.has_ended and monotonic() - self.received_at >= CONFIRM_SECONDS
 
 
 class Leases:
-    def __init__(self, nodes: Nodes, tasks: asyncio.TaskGroup) -> None:
+    def __init__(self, nodes: Nodes, tasks: Tasks, on_release: Callable[[], None]) -> None:
         self._nodes = nodes
         self._tasks = tasks
+        self._on_release = on_release
         self._batch: list[Lease] = []
         self.held: set[Lease] = set()
         """The leases whose acknowledgement or failure has not been answered yet."""
@@ -46,29 +51,32 @@ class Leases:
         for lease in self.held:
             if not lease.has_ended and monotonic() - lease.extended_at >= EXTEND_SECONDS:
                 lease.extended_at = monotonic()
-                self._tasks.create_task(self.extend(lease))
+                self._tasks.start(self.extend(lease))
 
     async def extend(self, lease: Lease) -> None:
         """Ends the lease if the extension fails before its handler has started."""
-        await self._request(lease, "extend", {})
+        started = monotonic()
+        if await self._request(lease, "extend", {}):
+            lease.confirmed_at = started
 
     def acknowledge(self, lease: Lease) -> None:
         lease.has_ended = True
         self._batch.append(lease)
         if len(self._batch) == 1:
-            self._tasks.create_task(self._linger(self._batch))
+            self._tasks.start(self._linger(self._batch))
         elif len(self._batch) == BATCH_MAX:
             self.flush()
 
     def flush(self) -> None:
         if self._batch:
-            self._tasks.create_task(self._acknowledge_all(self._batch))
+            self._tasks.start(self._acknowledge_all(self._batch))
             self._batch = []
 
     async def _linger(self, batch: list[Lease]) -> None:
-        await asyncio.sleep(LINGER_SECONDS)
+        await self._nodes.transport.sleep(LINGER_SECONDS)
         if batch is self._batch:
-            self.flush()
+            self._batch = []
+            await self._acknowledge_all(batch)
 
     async def _acknowledge_all(self, batch: list[Lease]) -> None:
         # What the batch does not acknowledge is sent on its own. That also serves older nodes, which lack this route.
@@ -76,38 +84,45 @@ class Leases:
         with suppress(QuorateError):
             reply = await self._nodes.call("POST /leases/ack", {"leases": [lease.name for lease in batch]})
             rest = [lease for lease, result in zip(batch, reply["results"], strict=True) if "error" in result]
-        await asyncio.gather(*(self._request(lease, "ack", {}) for lease in rest))
-        self.held.difference_update(batch)
+        for lease in rest:
+            self._tasks.start(self._acknowledge_one(lease))
+        self._release(*set(batch).difference(rest))
+
+    async def _acknowledge_one(self, lease: Lease) -> None:
+        await self._request(lease, "ack", {})
+        self._release(lease)
 
     def fail(self, lease: Lease, error: BaseException) -> None:
-        log.error("the handler of %s has failed", lease.message_id, exc_info=error)
+        log.error("the handler of %s has failed", lease.message_id, exc_info=(type(error), error, error.__traceback__))
         if not lease.has_ended:
             lease.has_ended = True
-            self._tasks.create_task(self._report(lease, error))
+            self._tasks.start(self._report(lease, error))
 
     async def _report(self, lease: Lease, error: BaseException) -> None:
-        # The node keeps only the beginning of the reason, so the innermost frame comes first.
-        lines = traceback.format_exception_only(error) + traceback.format_tb(error.__traceback__)[:0:-1]
-        reason = "".join(lines).removeprefix("quorate._errors.")[:1000]
+        reason, terminal = reason_of(error), is_terminal(error)
         try:
-            if isinstance(error, RetryAfterError):  # If its delay is refused, the group's backoff applies.
-                try:
-                    body = {"reason": reason, "delay": duration("delay", error.delay)}
-                    await self._nodes.call(f"POST /leases/{lease.name}/fail", body)
-                    return
-                except QuorateError as refusal:
-                    log.warning("could not set the retry delay of %s: %s", lease.message_id, refusal)
-            await self._request(lease, "fail", {"reason": reason, "terminal": isinstance(error, TerminalError)})
-        finally:
-            self.held.discard(lease)
+            if not terminal and (delay := retry_delay(error)) is not None:
+                await self._nodes.call(f"POST {lease.path}/fail", {"reason": reason, "delay": delay})
+                return self._release(lease)
+        except QuorateError as refusal:  # The group's backoff applies instead.
+            log.warning("could not set the retry delay of %s: %s", lease.message_id, refusal)
+        await self._request(lease, "fail", {"reason": reason, "terminal": terminal})
+        self._release(lease)
 
-    async def _request(self, lease: Lease, action: str, body: object) -> None:
+    async def _request(self, lease: Lease, action: str, body: object) -> bool:
         try:
-            await self._nodes.call(f"POST /leases/{lease.name}/{action}", body)
+            await self._nodes.call(f"POST {lease.path}/{action}", body)
         except QuorateError as error:
             if action != "extend" or not lease.has_ended:
                 consequence = "" if "delivered again" in error.message else ", so it may be delivered again"
                 log.warning("could not %s %s%s: %s", action, lease.message_id, consequence, error)
-            if error.code == "QUORATE_LEASE_LOST" or not lease.has_started:
+            # An extension may have been overtaken by the acknowledgement, whose answer the worker must still await.
+            if not lease.has_ended and (error.code == "QUORATE_LEASE_LOST" or not lease.has_started):
                 lease.has_ended = True
-                self.held.discard(lease)
+                self._release(lease)
+            return False
+        return True
+
+    def _release(self, *leases: Lease) -> None:
+        self.held.difference_update(leases)
+        self._on_release()

@@ -1,24 +1,23 @@
 """Sends requests to the HTTP API. It stays with one node until that node fails, and then changes to another."""
 
-import asyncio
 import json
 import math
 import os
+import ssl
 from contextlib import suppress
 from dataclasses import dataclass
 from time import monotonic
 from typing import Any
 from urllib.parse import quote
 
-import aiohttp
-
 from ._config import USE_HTTP, CredentialsPath, Servers, node_urls, read_login
-from ._errors import QuorateError, invalid
+from ._errors import QuorateError, closed, invalid, reword
+from ._proxy import ignored_proxy, report_ignored_proxy
+from ._records import utf8
+from ._transport import NoResponseError, NotHttpError, Request, Transport, too_late
 
 # A running node answers within 5 seconds, even if it has to wait for another node.
 ANSWER_SECONDS = 6.0
-# A node closes an idle connection after 10 seconds. A request that is sent just then would have an unknown outcome.
-IDLE_SECONDS = 5.0
 NO_CREDENTIALS = "no credentials were given, so pass a credentials file as credentials or in QUORATE_CREDENTIALS"
 
 
@@ -32,18 +31,20 @@ class Node:
 
 
 class Nodes:
-    def __init__(self, servers: Servers, credentials: CredentialsPath) -> None:
-        self._credentials = credentials or os.environ.get("QUORATE_CREDENTIALS")
-        self._login = read_login(self._credentials)
-        self._nodes = [Node(url) for url in node_urls(servers, self._login)]
-        self._session: aiohttp.ClientSession | None = None
-        self._is_closed = False
+    """Threads share this object without a lock. A race can at worst choose another node, or verify one twice."""
+
+    def __init__(self, servers: Servers, credentials: CredentialsPath, transport: Transport) -> None:
+        self.credentials = credentials or os.environ.get("QUORATE_CREDENTIALS")
+        self._login = read_login(self.credentials)
+        self.urls = node_urls(servers, self._login)
+        self._nodes = [Node(url) for url in self.urls]
+        self.transport = transport
+        self.is_closed = False
         self.was_reached = False
 
     async def close(self) -> None:
-        self._is_closed = True
-        if self._session:
-            await self._session.close()
+        self.is_closed = True
+        await self.transport.close()
 
     async def call(
         self, route: str, body: object, deadline: float | None = None, *, repeatable: bool = True, final_code: str = ""
@@ -62,7 +63,7 @@ class Nodes:
             except QuorateError as error:
                 if error.code == "QUORATE_AUTHENTICATION" or not node.is_verified:
                     with suppress(QuorateError):  # The file may be missing while it is rotated.
-                        self._login = read_login(self._credentials)
+                        self._login = read_login(self.credentials)
                 if error.code == "QUORATE_AUTHENTICATION" and login.headers != self._login.headers:
                     continue
                 if is_unknown := is_unknown or error.outcome == "unknown":
@@ -76,46 +77,42 @@ class Nodes:
                 pause = min(0.05 * (tries // len(self._nodes)), 1)
                 is_last = tries >= len(self._nodes) and (deadline is None or not self.was_reached)
                 if is_last or (is_unknown and not repeatable) or monotonic() + pause >= (deadline or math.inf):
-                    error.message = _summarize(problems)
+                    reword(error, _summarize(problems) + ("" if self.was_reached else ignored_proxy(self.urls)))
                     raise
-            await asyncio.sleep(pause)
+            await self.transport.sleep(pause)
 
     async def _attempt(self, node: Node, route: str, body: object, deadline: float) -> Any:
         method, path = route.split()
         if not node.is_verified:
+            report_ignored_proxy(self.urls)
             # This request changes nothing, so a wrong address or a node that is still frozen causes no unknown outcome.
-            session = await self._request(node, "GET", "/api/session", None, deadline)
+            session = await self._request(node, "GET", "/api/session", {}, None, deadline)
             if not isinstance(session, dict) or "locked" not in session:
                 raise _failed(node, f"is not a quorate node; {USE_HTTP}", False)
             node.is_verified = self.was_reached = True
-        return await self._request(node, method, f"/api/v1{path}", body, deadline)
+        return await self._request(node, method, f"/api/v1{path}", self._login.headers, body, deadline)
 
-    async def _request(self, node: Node, method: str, path: str, body: object, deadline: float) -> Any:
-        if self._is_closed:
-            raise QuorateError("QUORATE_CLOSED", "the client is closed")
+    async def _request(
+        self, node: Node, method: str, path: str, headers: dict[str, str], body: object, deadline: float
+    ) -> Any:
+        if self.is_closed:
+            raise closed()
         if (seconds := min(ANSWER_SECONDS, deadline - monotonic())) <= 0:
-            raise QuorateError("QUORATE_TIMEOUT", "the timeout passed before the request could be sent", True)
-        if not self._session:  # The callers limit their requests. A limit here would let sends delay extensions.
-            connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=IDLE_SECONDS)
-            self._session = aiohttp.ClientSession(connector=connector)
-        headers = self._login.headers if node.is_verified else {}
-        is_change = method != "GET"
-        request = self._session.request(
-            method, node.url + path, json=body, headers=headers, ssl=self._login.tls or True, allow_redirects=False
-        )
+            raise too_late()
+        if is_change := method != "GET":
+            headers = headers | {"Content-Type": "application/json"}
+        data = json.dumps(body).encode() if is_change else None
+        request = Request(method, node.url, path, headers, data, self._login.tls, seconds)
         try:
-            async with asyncio.timeout(seconds), request as response:
-                data = await response.read()
-        except TimeoutError:
-            raise _failed(node, f"did not answer within {seconds:.1f} seconds", is_change) from None
-        except (aiohttp.ClientError, OSError) as error:
+            response = await self.transport.request(request)
+        except NoResponseError as error:
             # The cause is dropped, because some errors of aiohttp contain the request's credentials.
-            was_sent = not isinstance(error, aiohttp.ClientConnectorError)
-            raise _failed(node, _explain(error, bool(self._credentials)), is_change and was_sent) from None
+            problem = _explain(error.cause, seconds, bool(self.credentials))
+            raise _failed(node, problem, is_change and error.was_sent) from None
         try:
             if response.status == 200:
-                return data if response.content_type == "application/octet-stream" else json.loads(data)
-            fields = json.loads(data)["error"]
+                return response.data if response.media_type == "application/octet-stream" else json.loads(response.data)
+            fields = json.loads(response.data)["error"]
             retriable = fields["retriable"] or response.status in (500, 503, 504)
             refusal = QuorateError(fields["code"], fields["message"], retriable, fields["outcome"])
         except (ValueError, LookupError, TypeError):
@@ -124,11 +121,11 @@ class Nodes:
             ) from None
         self.was_reached = True
         # A node uses this prefix when it cannot reach another node, although this client has reached the cluster.
-        refusal.message = refusal.message.removeprefix("no connection to the cluster could be made: ")
-        if response.status == 401 and self._credentials:
-            refusal.message += f" (the credentials file is {self._credentials})"
+        reword(refusal, refusal.message.removeprefix("no connection to the cluster could be made: "))
+        if response.status == 401 and self.credentials:
+            reword(refusal, f"{refusal.message} (the credentials file is {self.credentials})")
         elif response.status == 401:
-            refusal.message = f"the cluster needs a login; {NO_CREDENTIALS}"
+            reword(refusal, f"the cluster needs a login; {NO_CREDENTIALS}")
         raise refusal
 
 
@@ -136,7 +133,7 @@ def segment(kind: str, name: str) -> str:
     """Returns the name of a topic or a group as one segment of a path."""
     if not isinstance(name, str) or name in ("", ".", ".."):
         raise invalid(f"{name!r} is not the name of a {kind}")
-    return quote(name, safe="")
+    return quote(utf8(f"the name of the {kind}", name), safe="")
 
 
 def _failed(node: Node, problem: str, is_unknown: bool) -> QuorateError:
@@ -155,16 +152,17 @@ def _summarize(problems: dict[str, str]) -> str:
     return "; ".join(messages)
 
 
-def _explain(error: Exception, has_credentials: bool) -> str:
+def _explain(error: BaseException, seconds: float, has_credentials: bool) -> str:
     match error:
-        case aiohttp.ClientConnectorCertificateError():
-            reason = getattr(error.certificate_error, "verify_message", error.certificate_error)
+        case TimeoutError():
+            return f"did not answer within {seconds:.1f} seconds"
+        case ssl.SSLCertVerificationError():
             remedy = "check ca in the credentials file" if has_credentials else NO_CREDENTIALS
-            return f"has a certificate that is not trusted ({reason}); {remedy}"
-        case aiohttp.ClientSSLError():
+            return f"has a certificate that is not trusted ({getattr(error, 'verify_message', error)}); {remedy}"
+        case ssl.SSLError() if not isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError):
             return f"does not speak HTTPS, so it is a NATS port or a node without TLS; {USE_HTTP}"
-        case aiohttp.ClientConnectorError(os_error=ConnectionRefusedError()):
+        case ConnectionRefusedError():
             return "refused the connection, so no node is running there"
-        case aiohttp.ClientResponseError():
-            return f"{'is a NATS port' if 'INFO' in error.message else 'does not speak HTTP'}; {USE_HTTP}"
+        case NotHttpError():
+            return f"{'is a NATS port' if 'INFO' in str(error) else 'does not speak HTTP'}; {USE_HTTP}"
     return f"is not reachable: {error}"

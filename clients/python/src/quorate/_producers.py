@@ -4,6 +4,7 @@ import json
 import math
 import os
 import re
+from contextlib import suppress
 from dataclasses import dataclass
 from time import monotonic
 from typing import Any, Self
@@ -44,10 +45,12 @@ class Producer:
 
 
 class Producers:
+    """Threads share this object without a lock. Taking a producer is one `pop`, so no two threads get the same one."""
+
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
         self._idle: dict[str, list[Producer]] = {}
-        """The producers without a send in flight, by topic. The topic that was used last comes last."""
+        """The producers without a send in flight, by topic."""
         self._process = os.getpid()
         self._unavailable_until = -math.inf
 
@@ -55,8 +58,8 @@ class Producers:
         """Returns a producer that nobody else uses, or None if the cluster cannot create one now."""
         if self._process != os.getpid():  # The parent of a fork goes on using its producers.
             self._process, self._idle = os.getpid(), {}
-        if idle := self._idle.get(topic):
-            return idle.pop()
+        with suppress(LookupError):
+            return self._idle[topic].pop()
         if monotonic() < self._unavailable_until:
             return None
         route = f"POST /topics/{topic}/producers"
@@ -73,11 +76,10 @@ class Producers:
 
     def give_back(self, topic: str, producer: Producer) -> None:
         """Makes a producer available again. The outcome of its last send must be known."""
-        idle = self._idle[topic] = self._idle.pop(topic, [])
+        if topic not in self._idle and len(self._idle) >= TOPICS_MAX:
+            self._idle.clear()
         if producer.sequence < SEQUENCE_MAX:
-            idle.append(producer)
-        if len(self._idle) > TOPICS_MAX:
-            del self._idle[next(iter(self._idle))]
+            self._idle.setdefault(topic, []).append(producer)
 
     def forget(self, topic: str) -> None:
         self._idle.pop(topic, None)

@@ -1,12 +1,14 @@
 """Converts between Python values and the JSON of the HTTP API. The codecs match those of the Node.js client."""
 
 import json
+import math
 import re
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Literal, TypedDict, get_args
+from uuid import UUID
 
 from ._errors import TerminalError, invalid
 
@@ -16,15 +18,15 @@ UNIT_SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
 class SendOptions(TypedDict, total=False):
     codec: Codec
-    key: str | bytes | None
-    headers: Mapping[str, str | bytes] | None
-    idempotency_key: str | None
+    key: str | bytes | UUID | None
+    headers: Mapping[str, str | bytes | UUID] | None
+    idempotency_key: str | UUID | None
     delay: str | timedelta | datetime | None
     ttl: str | timedelta | None
-    timer: str | None
+    timer: str | UUID | None
     cron: str | None
     every: str | timedelta | None
-    time_zone: str | None
+    time_zone: str | tzinfo | None
     tombstone: bool
 
 
@@ -52,6 +54,10 @@ class Message:
     tombstone: bool
 
 
+class Inherited(str):
+    """The value of a header that quorate has added to a received record, such as its expiry. `send` leaves it out."""
+
+
 def check_options(given: Mapping[str, object], known: type) -> None:
     if unknown := given.keys() - known.__annotations__.keys():
         raise TypeError(f"there is no option {min(unknown)}; the options are {', '.join(known.__annotations__)}")
@@ -64,11 +70,40 @@ def duration(name: str, given: object) -> str | int | None:
     if given is None or isinstance(given, str):
         return given
     if isinstance(given, timedelta):
-        return round(given.total_seconds() * 1000)
-    if isinstance(given, datetime) and given.tzinfo:
+        # A delay such as `due - now` is negative if the time has just passed, and then means "at once".
+        if name != "delay" and given < timedelta(0):
+            raise invalid(f"{name} must not be negative, but is {given.total_seconds():g} seconds")
+        return max(0, math.ceil(given / timedelta(milliseconds=1)))
+    if isinstance(given, datetime) and given.utcoffset() is not None:
         return given.isoformat(timespec="milliseconds")
     wanted = "have a time zone" if isinstance(given, datetime) else "be a timedelta or a text such as '30s'"
     raise invalid(f"{name} must {wanted}, but is {given!r}")
+
+
+def text(name: str, given: object) -> str | None:
+    if given is None or isinstance(given, str):
+        return given
+    if isinstance(given, UUID):
+        return str(given)
+    raise invalid(f"{name} must be str, not {type(given).__name__}")
+
+
+def utf8(name: str, given: str) -> bytes:
+    try:
+        return given.encode()
+    except UnicodeEncodeError as error:
+        raise invalid(f"{name} has an unpaired surrogate at index {error.start}, so it is not valid Unicode") from None
+
+
+def _zone_name(given: object) -> str | None:
+    if given is None or isinstance(given, str):
+        return given
+    # zoneinfo keeps the name in `key`, and pytz in `zone`.
+    if isinstance(name := getattr(given, "key", None) or getattr(given, "zone", None), str):
+        return name
+    if isinstance(given, tzinfo) and given.utcoffset(None) == timedelta(0):
+        return "UTC"
+    raise invalid(f"time_zone must be a name such as 'Europe/Berlin', or a ZoneInfo that has one, not {given!r}")
 
 
 def seconds_until(delay: str | int) -> float:
@@ -83,33 +118,51 @@ def seconds_until(delay: str | int) -> float:
 
 def record_of(value: object, options: SendOptions) -> dict[str, Any]:
     check_options(options, SendOptions)
-    key, headers = options.get("key"), options.get("headers") or {}
+    key = options.get("key")
     has_value = value is not None or not options.get("tombstone")
     return {
         "valueBase64": _base64("value", _encode(value, options.get("codec", "json"))) if has_value else None,
         "keyBase64": None if key is None else _base64("key", key),
-        "headersBase64": {name: _base64(f"the header {name}", each) for name, each in headers.items()},
-        "idempotencyKey": options.get("idempotency_key"),
-        "timeZone": options.get("time_zone"),
-        **{name: options.get(name) for name in ("timer", "cron", "tombstone")},
+        "headersBase64": _headers(options.get("headers") or {}),
+        "idempotencyKey": text("idempotency_key", options.get("idempotency_key")),
+        "timeZone": _zone_name(options.get("time_zone")),
+        "tombstone": options.get("tombstone"),
+        **{name: text(name, options.get(name)) for name in ("timer", "cron")},
         **{name: duration(name, options.get(name)) for name in ("delay", "ttl", "every")},
     }
+
+
+def _headers(given: Mapping[str, object]) -> dict[str, str]:
+    if not hasattr(given, "items"):
+        raise invalid(f"headers must be a dictionary, not {type(given).__name__}")
+    headers = {}
+    for name, each in given.items():
+        if not isinstance(name, str | int | float):
+            raise invalid(f"the name of a header must be str, not {type(name).__name__}")
+        if not (isinstance(each, Inherited) and _describes_record(name)):
+            headers[name] = _base64(f"the header {name}", each)
+    return headers
+
+
+def _describes_record(header: str) -> bool:
+    return header in ("q-expires-at", "q-origin") or str(header).startswith("q-dead-")
 
 
 def _encode(value: object, codec: Codec) -> object:
     if codec != "json":
         return value
     try:
-        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-    except (TypeError, ValueError) as error:
+        encoded = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+    except (TypeError, ValueError, RecursionError) as error:
         raise invalid(f"the codec 'json' cannot encode the value: {error}") from error
-    return text.encode(errors="backslashreplace")
+    return encoded.encode(errors="backslashreplace")
 
 
 def _base64(name: str, given: object) -> str:
+    given = str(given) if isinstance(given, UUID) else given
     if not isinstance(given, str | bytes | bytearray | memoryview):
         raise invalid(f"{name} must be str or bytes, not {type(given).__name__}")
-    return b64encode(given.encode() if isinstance(given, str) else given).decode()
+    return b64encode(utf8(name, given) if isinstance(given, str) else bytes(given)).decode()
 
 
 def message_of(fields: Mapping[str, Any], large_value: bytes | None, codec: Codec) -> Message:
@@ -120,8 +173,11 @@ def message_of(fields: Mapping[str, Any], large_value: bytes | None, codec: Code
     try:
         if data is not None and codec != "bytes":
             value = json.loads(data.decode()) if codec == "json" else data.decode()
-    except ValueError as error:
+    except (ValueError, RecursionError) as error:
         raise TerminalError(f"QUORATE_DECODE_FAILED: the codec {codec!r} cannot decode the value: {error}") from None
     key = b64decode(fields["keyBase64"]) if "keyBase64" in fields else fields.get("key")
-    headers = fields["headers"] | {name: b64decode(each) for name, each in fields.get("headersBase64", {}).items()}
+    headers: dict[str, str | bytes] = {
+        name: Inherited(each) if _describes_record(name) else each for name, each in fields["headers"].items()
+    }
+    headers |= {name: b64decode(each) for name, each in fields.get("headersBase64", {}).items()}
     return Message(fields["id"], key, value, headers, fields["timestampMs"], fields["attempt"], data is None)

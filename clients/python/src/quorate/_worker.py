@@ -1,22 +1,25 @@
-"""Receives the messages of a group and runs the handler, in one task for each message."""
+"""Receives the messages of a group, and decides when the handler runs for each. Both clients use this code."""
 
 import asyncio
-import inspect
+import json
 import os
 import socket
 import threading
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections import deque
+from collections.abc import Callable, Mapping
+from contextvars import ContextVar
+from dataclasses import dataclass
+from datetime import timedelta
 from time import monotonic
 from typing import Any, TypedDict
 
-from ._errors import QuorateError, invalid
-from ._leases import BATCH_MAX, Lease, Leases, log
+from ._config import seconds
+from ._errors import QuorateError, TerminalError, invalid, log
+from ._keeper import Keeper
+from ._leases import BATCH_MAX, Lease, Leases
 from ._nodes import Nodes, segment
-from ._records import Codec, Message, check_options, message_of
-from ._threads import Threads
-
-Handler = Callable[[Message], object]
+from ._records import Codec, check_options, message_of, text
+from ._tasks import Handler, HandlerCall, Tasks
 
 # A stopping worker waits for its poll to end, because abandoning it could strand the messages of its reply.
 POLL_MS = 1000
@@ -24,71 +27,90 @@ POLL_MS = 1000
 PREFETCH_SECONDS = 0.1
 UNCONFIRMED_MAX = 500
 TICK_SECONDS = 0.1
+# A worker reports that it could not run for this long.
+STALL_SECONDS = 10.0
+
+current_worker: ContextVar["Worker | None"] = ContextVar("quorate.worker", default=None)
+"""The worker whose handler is running. It keeps `close` from waiting for the handler that has called it."""
 
 
 class ConsumeOptions(TypedDict, total=False):
     codec: Codec
     concurrency: int
-    timeout: float
+    timeout: float | timedelta
     member: str
-    settings: Mapping[str, object]
-    stop: threading.Event | asyncio.Event
+    settings: Mapping[str, object] | None
+    stop: threading.Event | asyncio.Event | None
+
+
+@dataclass(eq=False)
+class Delivery:
+    lease: Lease
+    fields: Mapping[str, Any]
+    key: object
+    """Deliveries with the same value are handled one at a time."""
 
 
 class Worker:
     def __init__(self, nodes: Nodes, topic: str, group: str, handler: Handler, options: ConsumeOptions) -> None:
         check_options(options, ConsumeOptions)
-        self._concurrency, self._timeout = options.get("concurrency", 8), options.get("timeout", 900)
+        self._concurrency = options.get("concurrency", 8)
         if not isinstance(self._concurrency, int) or not 1 <= self._concurrency <= 500:
             raise invalid(f"concurrency must be a whole number from 1 to 500, not {self._concurrency!r}")
-        if not isinstance(self._timeout, int | float) or not self._timeout > 0:
-            raise invalid(f"timeout must be a number of seconds above 0, not {self._timeout!r}")
+        self._timeout = seconds("timeout", options.get("timeout", 900))
         self._path = f"/groups/{segment('group', group)}/topics/{segment('topic', topic)}"
         if "*" in topic or ">" in topic:
             raise invalid(f"{topic} is a pattern, but a worker consumes one topic")
-        self._nodes, self._handler, self._options = nodes, handler, options
-        self._member = options.get("member") or f"{socket.gethostname()[:100]}:{os.getpid()}"
-        self._tasks = asyncio.TaskGroup()
-        self._leases = Leases(nodes, self._tasks)
-        self._slots = asyncio.Semaphore(self._concurrency)
-        self._progress = asyncio.Event()
+        self._stop = options.get("stop")
+        if self._stop is not None and not hasattr(self._stop, "is_set"):
+            raise invalid(f"stop must be a threading.Event or an asyncio.Event, not {type(self._stop).__name__}")
+        self._settings = _settings(options.get("settings"))
+        self._nodes, self._handler, self._codec = nodes, handler, options.get("codec", "json")
+        self._member = text("member", options.get("member") or f"{socket.gethostname()[:100]}:{os.getpid()}")
+        self._keeper = Keeper(nodes, self._timeout)
         self._order: str | None = None
-        self._task_of_key: dict[object, asyncio.Task[Any]] = {}
-        self._threads: Threads | None = None
-        self._running: dict[Lease, tuple[float, asyncio.Task[Any] | None]] = {}
-        """The start time of each running handler, and its task unless it runs in a thread. Threads change this too."""
+        self._ready: deque[Delivery] = deque()
+        """The deliveries that wait for nothing but a free runner."""
+        self._waiting: dict[object, list[Delivery]] = {}
+        """Has an entry for the key of each ready or running delivery. It lists the later deliveries of that key."""
+        self._runners = 0
+        self._running: dict[Lease, tuple[float, HandlerCall]] = {}
+        """The start time and the call of each running handler that has not timed out."""
         self._hung: set[Lease] = set()
         """The leases whose threads are still running after their timeout."""
         self._unhandled = 0
         self._mean_seconds: float | None = None
+        self._awaited: Callable[[], bool] | None = None
         self.is_stopping = False
+        """Any thread may set this."""
+        self.is_running = False
 
-    async def run(self, in_threads: bool) -> None:
+    async def run(self, tasks: Tasks) -> None:
         """Runs until it is stopped or refused. In both cases, it first finishes the messages that it has received."""
-        self._threads = Threads(self._concurrency) if in_threads else None
-        refusal = None
-        async with self._tasks:
-            self._ticker = self._tasks.create_task(self._tick())
+        self._tasks, self._leases = tasks, Leases(self._nodes, tasks, self._progress)
+        refusal, self.is_running = None, True
+        try:
+            tasks.start(self._tick())
             while not self._should_stop() and not refusal:
                 try:
                     await self._receive()
                 except QuorateError as error:
                     if error.retriable and self._nodes.was_reached:
                         log.warning("could not receive messages, and will try again: %s", error)
-                        await asyncio.sleep(0.5)
+                        await self._nodes.transport.sleep(0.5)
                     else:
                         refusal = error
             await self._until(lambda: not self._unhandled and not self._leases.held)
-            self._ticker.cancel()
-        if self._threads:
-            self._threads.shutdown(wait=False)
+        finally:
+            self._ready.clear()
+            self.is_running = False
+            self._keeper.close()
+            await tasks.close()
         if refusal:
             raise refusal
 
     def _should_stop(self) -> bool:
-        # Once the main thread has ended, the pool refuses work, so each further message would lose an attempt.
-        is_exiting = self._threads is not None and not threading.main_thread().is_alive()
-        return is_exiting or self.is_stopping or ("stop" in self._options and self._options["stop"].is_set())
+        return self.is_stopping or (self._stop is not None and self._stop.is_set())
 
     def _room(self) -> int:
         if len(self._hung) >= self._concurrency:
@@ -99,25 +121,41 @@ class Worker:
 
     async def _until(self, condition: Callable[[], bool]) -> None:
         while not condition():
-            self._progress.clear()
-            await self._progress.wait()
+            self._awaited = condition
+            await self._tasks.wait()
+
+    def _progress(self) -> None:
+        if self._awaited and self._awaited():
+            self._awaited = None
+            self._tasks.wake()
 
     async def _tick(self) -> None:
-        while True:
-            await asyncio.sleep(TICK_SECONDS)
+        before = monotonic()
+        while self.is_running:
+            if (now := monotonic()) - before >= STALL_SECONDS and self._unhandled + len(self._leases.held):
+                self._keeper.report_stall(now - before)
+            before = now
             self._leases.extend_due()
-            for lease, (started, task) in self._running.copy().items():
-                if monotonic() > started + self._timeout and self._running.pop(lease, None) is not None:
-                    self._time_out(lease, "the handler")
-                    if task:
-                        task.cancel()
-                    else:  # A thread cannot be cancelled, so it keeps its key until it returns.
-                        self._hung.add(lease)
-            if len(self._hung) >= self._concurrency:
-                for lease in self._leases.held:
-                    if not lease.has_started and not lease.has_ended:
-                        self._time_out(lease, "the handlers that occupy all threads")
-            self._progress.set()
+            self._keeper.remind(self._leases.held)
+            self._enforce_timeouts(now - self._timeout)
+            self._progress()
+            await self._nodes.transport.sleep(TICK_SECONDS)
+
+    def _enforce_timeouts(self, overdue: float) -> None:
+        for lease, (started, call) in list(self._running.items()):
+            if started < overdue and not call.is_done:
+                del self._running[lease]
+                self._time_out(lease, "the handler")
+                if not call.cancel():  # The thread keeps its key until it returns.
+                    self._hung.add(lease)
+        for later in self._waiting.values():
+            while later and later[0].lease.received_at < overdue:
+                self._unhandled -= 1
+                self._time_out(later.pop(0).lease, "an earlier handler of the same key")
+        if len(self._hung) >= self._concurrency:
+            for lease in self._leases.held:
+                if not lease.has_started and not lease.has_ended:
+                    self._time_out(lease, "the handlers that occupy all threads")
 
     def _time_out(self, lease: Lease, culprit: str) -> None:
         problem = f"{culprit} did not finish within {self._timeout} s"
@@ -125,88 +163,94 @@ class Worker:
 
     async def _receive(self) -> None:
         if self._order is None:
-            settings = dict(self._options.get("settings", {"keepSettings": True}))
-            self._order = (await self._nodes.call(f"PUT {self._path}", settings))["topics"][0]["orderBy"]
+            self._order = (await self._nodes.call(f"PUT {self._path}", self._settings))["topics"][0]["orderBy"]
         # While many messages wait for a handler, a request would return only a small batch.
         await self._until(lambda: self._room() > max(0, self._unhandled - self._concurrency) * 4)
         if self._should_stop():
             return
-        wanted = {"max": self._room(), "waitMs": POLL_MS, "member": self._member}
+        wanted, poll_end = (
+            {"max": self._room(), "waitMs": POLL_MS, "member": self._member},
+            monotonic() + POLL_MS / 1000,
+        )
         reply = await self._nodes.call(f"POST {self._path}/receive", wanted)
-        now = monotonic()
-        for fields in reply["messages"]:
-            lease = Lease(fields["lease"], fields["id"], now, now)
-            self._leases.held.add(lease)
-            if reply.get("isolated"):  # If this message crashes the process, no other message may lose an attempt.
-                await self._until(lambda: len(self._leases.held) <= 1)
-            self._unhandled += 1
-            self._tasks.create_task(self._process(fields, lease))
+        # If the process was stalled, the reply has waited since the end of the poll at least.
+        at = min(monotonic(), poll_end)
+        leases = [Lease(fields["lease"], fields["id"], at, at, at) for fields in reply["messages"]]
+        self._leases.held.update(leases)
+        if leases:
+            self._keeper.tell(self._leases.held)
+        if reply.get("isolated"):  # If this message crashes the process, no other message may lose an attempt.
+            await self._until(lambda: len(self._leases.held) <= len(leases))
+        for lease, fields in zip(leases, reply["messages"], strict=True):
+            self._accept(lease, fields)
         if reply.get("isolated"):
             await self._until(lambda: not self._leases.held)
 
-    async def _process(self, fields: Mapping[str, Any], lease: Lease) -> None:
-        task = asyncio.current_task()
-        assert task is not None
+    def _accept(self, lease: Lease, fields: Mapping[str, Any]) -> None:
         # The cluster leases one message of a key at a time, but the handler of a lost lease may still be running.
         by_key = fields.get("key", fields.get("keyBase64", fields["id"]))
         key = {"key": by_key, "partition": fields["partition"]}.get(self._order or "", fields["id"])
-        try:
-            while (previous := self._task_of_key.setdefault(key, task)) is not task:
-                await asyncio.wait([previous], timeout=self._timeout)
-                if not previous.done():
-                    return self._time_out(lease, "an earlier handler of the same key")
-            await self._handle(fields, lease)
-            # The ticker shows whether the worker is cancelled. This task does not, because a TaskGroup in the handler
-            # can leave it marked as cancelling before Python 3.13.
-            if not lease.has_ended and not self._ticker.cancelling():
-                self._leases.acknowledge(lease)
-        except (Exception, SystemExit, asyncio.CancelledError) as error:
-            if self._ticker.cancelling() or (lease.has_ended and task.cancelling()):
-                raise asyncio.CancelledError from error
-            self._leases.fail(lease, error)
-        finally:
-            if self._task_of_key.get(key) is task:
-                del self._task_of_key[key]
-            self._hung.discard(lease)
+        self._unhandled += 1
+        if key in self._waiting:
+            return self._waiting[key].append(Delivery(lease, fields, key))
+        self._waiting[key] = []
+        self._ready.append(Delivery(lease, fields, key))
+        if self._runners < self._concurrency:
+            self._runners += 1
+            self._tasks.start(self._run_ready(), for_handlers=True)
+
+    async def _run_ready(self) -> None:
+        while self._ready and self.is_running:
+            delivery = self._ready.popleft()
+            await self._handle(delivery.lease, delivery.fields)
+            if later := self._waiting[delivery.key]:
+                self._ready.append(later.pop(0))
+            else:
+                del self._waiting[delivery.key]
             self._unhandled -= 1
-            self._progress.set()
-        if not self._unhandled:
-            self._leases.flush()
+            if not self._unhandled:
+                self._leases.flush()
+            self._progress()
+        self._runners -= 1
 
-    async def _handle(self, fields: Mapping[str, Any], lease: Lease) -> None:
-        value = await self._nodes.call(f"GET /leases/{lease.name}/value", None) if "large" in fields else None
-        message = message_of(fields, value, self._options.get("codec", "json"))
-        if self._threads:
-            # Messages wait in the pool's queue, so that a thread need not wake the event loop to get its next one.
-            return await self._threads.run(lambda: self._handle_in_thread(message, lease))
-        async with self._slots:
-            if lease.needs_confirmation():
-                await self._leases.extend(lease)
-            if lease.has_ended:
-                return
-            with self._timed(lease, asyncio.current_task()):
-                if inspect.isawaitable(result := self._handler(message)):
-                    await result
-
-    def _handle_in_thread(self, message: Message, lease: Lease) -> None:
+    async def _handle(self, lease: Lease, fields: Mapping[str, Any]) -> None:
         if lease.needs_confirmation():
-            asyncio.run_coroutine_threadsafe(self._leases.extend(lease), self._ticker.get_loop()).result()
+            await self._leases.extend(lease)
         if lease.has_ended:
             return
         try:
-            with self._timed(lease, None):
-                if inspect.isawaitable(self._handler(message)):
-                    raise invalid("an async handler needs AsyncClient")
-        except (StopIteration, KeyboardInterrupt) as error:  # These have a meaning of their own in asyncio.
-            raise RuntimeError(f"the handler raised {type(error).__name__}") from error
-
-    @contextmanager
-    def _timed(self, lease: Lease, task: asyncio.Task[Any] | None) -> Iterator[None]:
+            value = await self._nodes.call(f"GET {lease.path}/value", None) if "large" in fields else None
+            call = self._tasks.call(self._handler, message_of(fields, value, self._codec))
+        except (QuorateError, TerminalError) as error:
+            return self._leases.fail(lease, error)
+        if lease.has_ended:
+            return
         lease.has_started = True
-        started, _ = self._running[lease] = (monotonic(), task)
-        try:
-            yield
-        finally:
-            self._running.pop(lease, None)
-            seconds = max(monotonic() - started, 1e-6)
-            self._mean_seconds = 0.9 * (self._mean_seconds or seconds) + 0.1 * seconds
+        started, _ = self._running[lease] = (monotonic(), call)
+        await call.run()
+        has_timed_out = self._running.pop(lease, None) is None
+        self._hung.discard(lease)
+        taken = max(monotonic() - started, 1e-6)
+        self._mean_seconds = 0.9 * (self._mean_seconds or taken) + 0.1 * taken
+        if call.error is not None:
+            if not (has_timed_out and isinstance(call.error, asyncio.CancelledError)):
+                self._leases.fail(lease, call.error)
+        elif not lease.has_ended:
+            self._leases.acknowledge(lease)
+        else:
+            cause = "timeout" if has_timed_out else "lease was lost"
+            log.warning(FINISHED_LATE, lease.message_id, cause)
+
+
+FINISHED_LATE = (
+    "the handler of %s has finished after its %s, so the message is not acknowledged, and another worker may have "
+    "handled it or later messages of its key in the meantime"
+)
+
+
+def _settings(given: Mapping[str, object] | None) -> object:
+    """Returns a copy, which later changes by the caller do not affect."""
+    try:
+        return {"keepSettings": True} if given is None else json.loads(json.dumps(dict(given), allow_nan=False))
+    except (TypeError, ValueError) as error:
+        raise invalid(f"settings must be a dictionary of JSON values, with times in milliseconds: {error}") from None

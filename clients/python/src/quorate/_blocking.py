@@ -1,0 +1,49 @@
+"""Runs the package's coroutines in the calling thread, without an event loop.
+
+The code that decides about retries, producers and leases is written once, as coroutines. `AsyncClient` runs them in
+asyncio. For `Client`, they await nothing but `blocking`, and `drive` makes those calls.
+"""
+
+import time
+import types
+from collections.abc import Callable, Coroutine, Generator
+from functools import partial
+from threading import Lock
+from typing import Any, TypeVar, cast
+
+Result = TypeVar("Result")
+
+
+@types.coroutine
+def blocking(call: Callable[[], Result]) -> Generator[Any, Any, Result]:
+    """Makes a call that may block. The awaiting coroutine must be run by `drive`."""
+    return cast(Result, (yield call))
+
+
+async def sleep(seconds: float) -> None:
+    await blocking(partial(time.sleep, seconds))
+
+
+def drive(coroutine: Coroutine[Any, Any, Result], lock: "Lock | None" = None) -> Result:
+    """Runs a coroutine to its end. If there is a `lock`, the caller must hold it.
+
+    The lock is released only during blocking calls. Coroutines that share a lock therefore take turns at their
+    `await`s, like the tasks of an event loop.
+    """
+    resume: Callable[[Any], Any] = coroutine.send
+    outcome: Any = None
+    while True:
+        try:
+            call = resume(outcome)
+        except StopIteration as end:
+            return cast(Result, end.value)
+        finally:
+            outcome = None  # An exception must not stay in a frame of its own traceback.
+        if lock:
+            lock.release()
+        try:
+            resume, outcome = coroutine.send, call()
+        except BaseException as error:
+            resume, outcome = coroutine.throw, error
+        if lock:
+            lock.acquire()

@@ -1,0 +1,132 @@
+"""Sends and cancels records for both clients. It decides which requests may be repeated after an unknown outcome."""
+
+import uuid
+from time import monotonic
+from typing import Any
+
+from ._errors import QuorateError, log
+from ._nodes import ANSWER_SECONDS, Nodes, segment
+from ._producers import SEQUENCE_MAX, Producer, Producers
+from ._records import SendOptions, Sent, record_of, seconds_until, text
+
+# A partition remembers a producer for at least an hour, so a send is repeated for less than that.
+REPEAT_SECONDS = 3000
+REPEATED_TIMER = (
+    "the timer %r of %s is set again after an unknown outcome (%s). The cluster cannot recognize the repetition, so the "
+    "first request may still take effect later, and bring back the timer after it was cancelled, replaced or delivered"
+)
+
+
+class Sender:
+    def __init__(self, nodes: Nodes, timeout: float) -> None:
+        self._nodes = nodes
+        self._producers = Producers(nodes)
+        self._timeout = timeout
+
+    async def send(self, topic: str, value: object, options: SendOptions) -> Sent:
+        name, started = segment("topic", topic), monotonic()
+        record = {field: each for field, each in record_of(value, options).items() if each is not None}
+        key, is_timer = record.get("idempotencyKey"), "timer" in record
+        try:
+            async with self._nodes.transport.turn(started + self._timeout):
+                reply = await self._store(name, record, started)
+        except QuorateError as error:
+            if not is_timer:
+                error.idempotency_key = error.idempotency_key or record.get("idempotencyKey", uuid.uuid4().hex)
+            raise
+        # The client's own repetition is no duplicate to the caller.
+        duplicate = reply["duplicate"] and (key is not None or (is_timer and "delay" not in record))
+        return Sent(reply["id"], reply["partition"], reply.get("offset"), reply.get("deliverAtMs"), duplicate)
+
+    async def _store(self, topic: str, record: dict[str, Any], started: float) -> Any:
+        deadline = started + self._timeout
+        if producer := Producer.of_key(topic, record):
+            return await self._repeat(topic, record, producer, deadline)
+        while "idempotencyKey" not in record and (producer := await self._producers.take(topic, deadline)):
+            try:
+                reply = await self._store_numbered(topic, record, producer, deadline)
+            except QuorateError as error:
+                if error.outcome == "unknown":
+                    raise  # The producer is not used again, so that the caller can still repeat this send.
+                if error.code != "QUORATE_PRODUCER_FENCED":
+                    self._producers.give_back(topic, producer)
+                    raise
+                self._producers.forget(topic)  # The topic has grown, or it was deleted and created again.
+            else:
+                self._producers.give_back(topic, producer)
+                return reply
+        if "timer" not in record:
+            record.setdefault("idempotencyKey", uuid.uuid4().hex)
+        return await self._store_without_producer(topic, record, started)
+
+    async def _store_numbered(self, topic: str, record: dict[str, Any], producer: Producer, deadline: float) -> Any:
+        def next_attempt() -> dict[str, Any]:
+            # A partition answers a sequence number as it did the first time, so a refused one is not used again.
+            if producer.sequence == SEQUENCE_MAX:
+                raise QuorateError("QUORATE_PRODUCER_FENCED", "the producer has used all its sequence numbers")
+            producer.sequence += 1
+            return record | producer.fields()
+
+        try:
+            return await self._nodes.call(f"POST /topics/{topic}/records", next_attempt, deadline, repeatable=False)
+        except QuorateError as error:
+            if error.outcome != "unknown":
+                raise
+            error.idempotency_key = None if "timer" in record else producer.as_key(topic, record)
+            if monotonic() >= deadline:
+                raise
+            first = error
+        try:
+            return await self._repeat(topic, record, producer, deadline)
+        except QuorateError as error:
+            error.idempotency_key = first.idempotency_key
+            raise error from first
+
+    async def _repeat(self, topic: str, record: dict[str, Any], producer: Producer, deadline: float) -> Any:
+        """Repeats the producer's last send, whose outcome is unknown."""
+        body = {**record, **producer.fields(), "retry": True, "idempotencyKey": None}
+        until = monotonic() + REPEAT_SECONDS
+        try:
+            return await self._nodes.call(f"POST /topics/{topic}/records", body, min(deadline, until))
+        except QuorateError as error:
+            error.outcome = "unknown"
+            raise
+
+    async def _store_without_producer(self, topic: str, record: dict[str, Any], started: float) -> Any:
+        route, deadline = f"POST /topics/{topic}/records", started + self._timeout
+        try:
+            return await self._nodes.call(route, record, deadline, repeatable=False)
+        except QuorateError as error:
+            if error.outcome != "unknown" or monotonic() >= deadline:
+                raise
+            first = error
+        # A timer has no idempotency key. If it may have been delivered, setting it again could deliver it twice.
+        if "timer" in record and "delay" in record and seconds_until(record["delay"]) < 10 * self._timeout:
+            raise first
+        try:
+            if "timer" in record:
+                log.warning(REPEATED_TIMER, record["timer"], topic, first.message)
+                return await self._nodes.call(route, record, deadline)
+            # A repetition is safe only while the topic remembers the idempotency key.
+            topics = (await self._nodes.call(f"GET /topics?pattern={topic}", None, deadline))["topics"]
+            window_ms = topics[0].get("idempotencyWindowMs", 3_600_000) if topics else 0
+            deadline = min(deadline, started + window_ms / 1000 - ANSWER_SECONDS)
+            if monotonic() < deadline:
+                return await self._nodes.call(route, record, deadline)
+        except QuorateError as error:
+            error.outcome = "unknown"
+            raise error from first
+        raise first
+
+    async def cancel(self, topic: str, id: object, timer: object) -> bool:
+        route, deadline = f"POST /topics/{segment('topic', topic)}/delayed/cancel", monotonic() + self._timeout
+        body: dict[str, Any] = {
+            name: text(name, each) for name, each in (("id", id), ("timer", timer)) if each is not None
+        }
+        async with self._nodes.transport.turn(deadline):
+            if timer is not None:  # A repeated cancellation by name could remove a newer timer.
+                found = await self._nodes.call(route, {**body, "dryRun": True}, deadline)
+                if "id" not in found:
+                    return bool(found["cancelled"])
+                body = {"id": found["id"]}
+            return bool((await self._nodes.call(route, body, deadline))["cancelled"])
