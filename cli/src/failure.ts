@@ -286,6 +286,7 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_NODE_EXISTS: 'choose another id, or see quorate cluster replace-node --help',
   QUORATE_NODE_ALIVE: `check the node id with ${status}; if it is the right one, stop that node first`,
   QUORATE_NODE_LEAVING: `choose a node that is not being removed; see ${status}`,
+  QUORATE_DATA_AT_RISK: `start every node that still has its disk; see ${status}`,
   QUORATE_NODE_IN_USE: 'quorate cluster remove-node --help',
   QUORATE_UNKNOWN_USER: 'check the name with quorate user ls',
   QUORATE_USER_EXISTS: 'choose another name, or change the user with quorate user grant or rotate',

@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Client, ClusterStatus } from '@quorate/client'
+import { sizeLevel } from '@quorate/node/limits/level'
 import { QuorateError, type Verb } from '@quorate/protocol'
 import { operationSender } from '@quorate/protocol/private'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
@@ -26,7 +27,12 @@ const adminWith = (send: (request: { verb: Verb; body?: object }) => unknown) =>
   ({
     [operationSender]: async (request: { verb: Verb }) => send(request),
     clusterStatus: async () => call('status'),
-    replaceNode: async (body: object) => call('node-replace', body),
+    replaceNode: async (body: { force?: boolean }) => {
+      // Nodes of earlier versions check nothing.
+      const { error, ...reply } = call('node-replace', { ...body, force: body.force ?? true })
+      if (error !== undefined) throw new QuorateError(error.code, error.message)
+      return reply
+    },
     giveUpNode: async (node: string) => ({ node, by: [], unreached: [] }),
   }) as unknown as Client['admin']
 
@@ -42,8 +48,8 @@ afterEach(() => {
 })
 
 /** Starts five nodes, creates one partition with replicas on the given nodes, and then kills the nodes in `down`. */
-function startWith(replicas: string[], down: string[]): void {
-  cluster = TestCluster.ready('health', 5)
+function startWith(replicas: string[], down: string[], level: number = sizeLevel): void {
+  cluster = TestCluster.ready('health', 5, { level, levelMax: level })
   writePlanFile(plan, cluster.plan)
   const client = cluster.client('n1')
   client.create('orders', { partitions: 1, replicas: replicas.length })
@@ -75,16 +81,21 @@ async function run(line: string): Promise<{ text: string; exitCode: number }> {
   }
 }
 
-test('replace-node refuses a node that a partition needs for its quorum, unless it is forced', async () => {
-  startWith(['n1', 'n2', 'n3'], ['n2', 'n3'])
-  const before = readFileSync(plan, 'utf8')
-  const { text, exitCode } = await run('replace-node n3 --plan PLAN')
-  expect(text).toMatch(/n3 was not replaced: orders\/0 .*: n2, n3\nnext: check .*\nthen: .*--force/)
-  expect(exitCode).toBe(1)
-  expect(readFileSync(plan, 'utf8')).toBe(before)
-  expect((await run('give-up-node n3 --yes')).text).toMatch(/^warning: orders\/0 would have no/)
-  expect((await run('replace-node n3 --plan PLAN --force')).exitCode).toBe(0)
-})
+test.each([sizeLevel, sizeLevel - 1])(
+  'replace-node refuses a node that a partition needs for its quorum, unless it is forced (level %i)',
+  async (level: number) => {
+    startWith(['n1', 'n2', 'n3'], ['n2', 'n3'], level)
+    const before = readFileSync(plan, 'utf8')
+    const { text, exitCode } = await run('replace-node n3 --plan PLAN')
+    expect(text).toMatch(
+      /n3 was not replaced: .*orders\/0 .*: n2, n3\nnext: check .*\nthen: .*--force/,
+    )
+    expect(exitCode).toBe(1)
+    expect(readFileSync(plan, 'utf8')).toBe(before)
+    expect((await run('give-up-node n3 --yes')).text).toMatch(/^warning: orders\/0 would have no/)
+    expect((await run('replace-node n3 --plan PLAN --force')).exitCode).toBe(0)
+  },
+)
 
 test.each([[['n1', 'n3', 'n4']], [['n3']]])(
   'replace-node replaces one of two lost nodes if the partition is on %j',

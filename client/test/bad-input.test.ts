@@ -361,7 +361,7 @@ const calls: Readonly<Record<string, Call>> = {
   },
   'Admin.replaceNode': {
     run: (rig, _given, options) => rig.client.admin.replaceNode({ ...node, ...options }),
-    options: { ...nodeOptions, address: 'digits text null' },
+    options: { ...nodeOptions, address: 'digits text null', force: 'null true' },
   },
   'Admin.removeNode': { run: admin('removeNode', ['n1']), arguments: nodes, options: settings },
   'Admin.giveUpNode': {

@@ -310,6 +310,19 @@ const nodeAddRequestFields = {
 export interface NodeAddRequest extends Shape<typeof nodeAddRequestFields> {}
 export const nodeAddRequest = request<NodeAddRequest>(nodeAddRequestFields, 'NodeAddRequest')
 
+const nodeReplaceRequestFields = {
+  ...nodeAddRequestFields,
+  /**
+   * Decides what happens if the old node is running, or a partition has no quorum without it. With `false`, the request
+   * is refused. Without the field, it succeeds with a `warning`. With `true`, nothing is checked.
+   */
+  force: option,
+}
+export const nodeReplaceRequest = request<Shape<typeof nodeReplaceRequestFields>>(
+  nodeReplaceRequestFields,
+  'NodeReplaceRequest',
+)
+
 const memberFields = {
   id: text,
   /** The random id of the node's data directory. It changes when the node is replaced. */
@@ -323,7 +336,12 @@ const memberFields = {
 /** Describes a node as the metadata log records it. */
 export interface ClusterMember extends Shape<typeof memberFields> {}
 
-const nodeAddFields = { node: text, members: list(object<ClusterMember>(memberFields)) }
+const nodeAddFields = {
+  node: text,
+  members: list(object<ClusterMember>(memberFields)),
+  /** Says why a replacement may lose acknowledged records. It is absent if it loses none. */
+  warning: optional(text),
+}
 /** The details that a cluster plan needs so that the new node's data directory can be formatted from it. */
 export interface NodeAddReply extends Shape<typeof nodeAddFields> {}
 export const nodeAddReply = object<NodeAddReply>(nodeAddFields, 'NodeAddReply')
@@ -349,6 +367,8 @@ const giveUpFields = {
   by: texts,
   /** The nodes that could not be reached, and therefore do not know about the decision. */
   unreached: texts,
+  /** Names the partitions that may lose acknowledged records with the node. It is absent if there are none. */
+  warning: optional(text),
 }
 /**
  * Confirms that a node's data was declared lost. The cluster refuses the node until it is replaced, and no shard

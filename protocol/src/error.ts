@@ -202,6 +202,7 @@ const rows = {
     'earlier moves of the partition are not finished',
   ],
   QUORATE_NODE_ALIVE: [115, 'final', 'none', 'the node is still alive'],
+  QUORATE_DATA_AT_RISK: [116, 'final', 'none', 'the change can lose acknowledged records'],
 
   // Groups
   QUORATE_UNKNOWN_GROUP: [120, 'final', 'none', 'there is no such group'],

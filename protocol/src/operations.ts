@@ -686,7 +686,7 @@ export const operations = {
   }),
   'node-replace': operation({
     meaning: 'Lets a node that lost its data directory return empty.',
-    request: cluster.nodeAddRequest,
+    request: cluster.nodeReplaceRequest,
     reply: cluster.nodeAddReply,
     needs: operator,
     changes: theNode,

@@ -187,7 +187,12 @@ export const deleteRequest = refined(inline({ force: option }, 'DeleteRequest'),
   ignoreInvalid: true,
 })
 
-const deleteFields = { topic: text, topicId: optional(integer) }
+const deleteFields = {
+  topic: text,
+  topicId: optional(integer),
+  /** Says what may be lost, if `force` has deleted the topic before its transactions were complete. */
+  warning: optional(text),
+}
 /** Names the topic that was deleted. */
 export interface DeleteReply extends Shape<typeof deleteFields> {}
 export const deleteReply = object<DeleteReply>(deleteFields, 'DeleteReply')

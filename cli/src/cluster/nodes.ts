@@ -3,6 +3,7 @@
 // has left the cluster, unless `--no-wait` is given.
 import { randomBytes } from 'node:crypto'
 import type { Client, ClusterStatus, NodeAddReply, NodeStatus } from '@quorate/client'
+import { firstLevel, sizeLevel } from '@quorate/node/limits/level'
 import {
   type ClusterPlan,
   isNodeId,
@@ -30,7 +31,7 @@ import {
 } from '../common/plan-file.ts'
 import { withPlanLock } from '../common/plan-lock.ts'
 import { fabricText } from '../common/text.ts'
-import { replacementRefusal, riskOfLosing } from './partition-quorums.ts'
+import { notReplaced, replacementRefusal, riskOfLosing } from './partition-quorums.ts'
 import { type ClusterWaitOptions, checkWait, waiting, waitUntilDone } from './wait.ts'
 
 interface JoinOptions extends ClientOptions {
@@ -100,8 +101,9 @@ async function addNode(
   // If the node was already added, the same request is sent again, which changes nothing.
   const node = known ?? pendingNode(plan, id, checkedAddress(address), freshIncarnation())
   const { incarnation } = node
-  const ask = (client: Client) => client.admin.addNode({ node: id, incarnation, address })
-  await join(plan, node, { ...options, plan: file }, ask)
+  await join(plan, node, { ...options, plan: file }, ({ admin }) =>
+    whilePending(file, plan, node, () => admin.addNode({ node: id, incarnation, address })),
+  )
 }
 
 export async function runReplaceNode(id: string, options: JoinOptions): Promise<void> {
@@ -120,14 +122,22 @@ async function replaceNode(id: string, file: string, options: JoinOptions): Prom
   const fresh = freshIncarnation()
   const known = pendingNode(plan, id, there, fresh)
   const given = address === undefined ? {} : { address }
+  const force = options.force === true
   await replaceAs([known.incarnation, fresh], (incarnation) => {
-    const ask = ({ admin }: Client) => admin.replaceNode({ node: id, incarnation, ...given })
-    const refusal: Refusal = async ({ admin }, status) => {
+    const node = { ...known, incarnation }
+    return join(plan, node, { ...options, plan: file }, async ({ admin }, status) => {
+      const isCheckedByNode = (status.level ?? firstLevel) >= sizeLevel
       // If the command is repeated after a lost reply, the old replicas have been given up already.
       const isDone = status.nodes.some((each) => each.incarnation === incarnation)
-      return options.force === true || isDone ? undefined : replacementRefusal(admin, id, status)
-    }
-    return join(plan, { ...known, incarnation }, { ...options, plan: file }, ask, refusal)
+      const isCheckedHere = !isCheckedByNode && !force && !isDone
+      const refusal = isCheckedHere ? await replacementRefusal(admin, id, status) : undefined
+      if (refusal !== undefined) return refusal
+      const request = { node: id, incarnation, ...given, ...(isCheckedByNode && { force }) }
+      return whilePending(file, plan, node, () => admin.replaceNode(request)).catch((error) => {
+        if (!(error instanceof QuorateError) || error.code !== 'QUORATE_DATA_AT_RISK') throw error
+        return notReplaced(id, error.detail ?? error.message)
+      })
+    })
   })
 }
 
@@ -157,15 +167,14 @@ function checkedAddress(address: string): string {
   throw new UsageError(`--address: ${address} needs a port other than 0`)
 }
 
-/** Returns the reason not to make a change, if there is one. */
-type Refusal = (client: Client, status: ClusterStatus) => Promise<GuidedError | undefined>
+/** Asks the cluster to accept a node. It resolves with a refusal that has its own advice, instead of throwing it. */
+type Joining = (client: Client, status: ClusterStatus) => Promise<NodeAddReply | GuidedError>
 
 async function join(
   plan: ClusterPlan,
   node: JoinedNode,
   options: ClientOptions & { readonly plan: string },
-  ask: (client: Client) => Promise<NodeAddReply>,
-  refusal?: Refusal,
+  ask: Joining,
 ): Promise<void> {
   const { plan: file } = options
   if (!isNodeId(node.id))
@@ -173,7 +182,7 @@ async function join(
   const reply = await withClient(options, async (client) => {
     const status = await checkCluster(client, plan, file)
     checkGone(node, status)
-    return (await refusal?.(client, status)) ?? whilePending(file, plan, node, () => ask(client))
+    return ask(client, status)
   })
   // The refusal is thrown only here, because `withClient` would replace its advice with a general one.
   if (reply instanceof GuidedError) throw reply
@@ -213,7 +222,7 @@ export async function whilePending<Reply>(
 }
 
 /**
- * Refuses to replace a running node. A mistyped id would otherwise discard a healthy node's data.
+ * Refuses to replace a running node, even with `--force`. A mistyped id would otherwise discard a healthy node's data.
  */
 export function checkGone(
   { id, incarnation }: Pick<JoinedNode, 'id' | 'incarnation'>,
@@ -331,7 +340,7 @@ async function runGiveUp(node: string, options: GiveUpOptions): Promise<void> {
   const question = `is the disk of ${node} permanently lost? Data stored only on ${node} will be lost, and the node can rejoin only with an empty data directory.`
   if (options.yes !== true) await confirmByName(question, node, undone)
   const reply = await withClient(options, ({ admin }) => admin.giveUpNode(node, meant))
-  const { by, unreached, ...row } = reply
+  const { by, unreached, warning: _printed, ...row } = reply
   const texts = { by: by.join(' '), unreached: unreached.join(' ') }
   printRows(options.output, [{ ...row, ...texts }], reply)
   const again =

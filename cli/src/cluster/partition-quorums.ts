@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, ClusterStatus } from '@quorate/client'
 import { majorityRunbook } from '@quorate/node/text/no-quorum'
+import { lostQuorumText } from '@quorate/node/text/replica-loss'
 import { counted } from '@quorate/node/text/units'
 import { QuorateError, validTopicName } from '@quorate/protocol'
 import { callOperation, type PartitionSummary } from '@quorate/protocol/private'
@@ -79,8 +80,8 @@ export async function leaderlessLines(
 }
 
 /**
- * Returns the error with which `replace-node` refuses, if some partition has no quorum without `node`. If the metadata
- * log has no quorum either, it returns undefined, because the replacement then fails with its own advice.
+ * Makes the check of `replace-node` for a cluster with nodes of earlier versions, which do not make it themselves. If the
+ * metadata log has no quorum either, it returns undefined, because the replacement then fails with its own advice.
  */
 export async function replacementRefusal(
   admin: Admin,
@@ -92,7 +93,11 @@ export async function replacementRefusal(
   // This answer waits for elections, and names the dead-letter queues that are at risk.
   const { groups } = await callOperation(admin, { verb: 'can-stop', body: { node } })
   const risk = await riskOfLosing(admin, node, status, groups)
-  if (risk === undefined) return undefined
+  return risk === undefined ? undefined : notReplaced(node, risk)
+}
+
+/** Returns the error with which `replace-node` refuses a node that some partition needs for its quorum. */
+export function notReplaced(node: string, risk: string): GuidedError {
   const headline = `${node} was not replaced: ${risk}`
   return new GuidedError(new QuorateError('QUORATE_NO_QUORUM', headline), {
     headline,
@@ -107,39 +112,14 @@ export async function replacementRefusal(
 export async function riskOfLosing(
   admin: Admin,
   node: string,
-  status: ClusterStatus,
+  { nodes, moves }: ClusterStatus,
   mentioned: readonly { readonly topic: string | null }[] = [],
 ): Promise<string | undefined> {
-  const partitions = await listPartitions(admin, [...mentioned, ...status.moves])
-  const stranded = partitions.flatMap((partition) => {
-    const missing = missingFromQuorum(partition, node, status)
-    return missing === undefined ? [] : [{ name: shardText(partition), missing }]
+  const partitions = (await listPartitions(admin, [...mentioned, ...moves])).map((each) => {
+    return {
+      ...each,
+      move: moves.find((move) => move.topic === each.topic && move.partition === each.partition),
+    }
   })
-  if (stranded.length === 0) return undefined
-  const names = stranded.slice(0, namedMax).map(({ name }) => name)
-  const more = stranded.length > names.length ? ` and ${stranded.length - names.length} more` : ''
-  const missing = [...new Set(stranded.flatMap((each) => each.missing))].sort().join(', ')
-  return `${names.join(', ')}${more} would have no quorum without ${node}, whose disk may have the only copy of acknowledged records; down or without a usable replica: ${missing}`
-}
-
-/** Returns the nodes whose replicas cannot vote, including `lost`, if they leave the partition without a quorum. */
-function missingFromQuorum(
-  { topic, partition, leader, replicas }: PartitionSummary,
-  lost: string,
-  { nodes, moves }: ClusterStatus,
-): string[] | undefined {
-  if (!replicas.some(({ node }) => node === lost)) return undefined
-  const isUp = (name: string | undefined): boolean =>
-    name !== lost && nodes.some(({ node, up }) => node === name && up)
-  const move = moves.find((each) => each.topic === topic && each.partition === partition)
-  // It is unknown which replicas vote during a move, but a leader shows that a quorum of them is up.
-  if (move !== undefined && isUp(leader)) return undefined
-  // A node that is on both sides of a move has lost its replica, and the new one cannot vote before there is a leader.
-  const isEmpty = (node: string): boolean =>
-    move?.replicas.includes(node) === true && move.removing.includes(node)
-  const missing = replicas
-    .filter(({ node, role }) => !isUp(node) || isEmpty(node) || role === 'halted')
-    .map(({ node }) => node)
-  const voters = (move?.replicas ?? replicas).length
-  return voters > 1 && missing.length * 2 >= voters ? missing : undefined
+  return lostQuorumText(partitions, node, (id) => nodes.some((each) => each.node === id && each.up))
 }

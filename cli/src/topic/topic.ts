@@ -281,9 +281,10 @@ async function runRemove(name: string, options: RemoveOptions): Promise<void> {
   if (options.yes !== true) await confirmByName(question, name, undone)
   const removed = await withClient(options, (client) => client.admin.deleteTopic(name, { force }))
   // The table shows the topic's short id, which `topic create` and `topic ls` also print.
-  const { topicId } = removed
+  // The client library has printed the warning already.
+  const { topic, topicId } = removed
   const isShort = options.output === 'table' && topicId !== undefined
-  printResult(options.output, isShort ? { ...removed, topicId: topicIndexOf(topicId) } : removed)
+  printResult(options.output, isShort ? { topic, topicId: topicIndexOf(topicId) } : removed)
 }
 
 interface AlterOptions extends CreateOptions {

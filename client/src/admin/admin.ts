@@ -29,11 +29,13 @@ import type {
   TransactionSummary,
   Verb,
 } from '@quorate/protocol'
+import { QuorateError } from '@quorate/protocol'
 import {
   type DelayedRecord,
   kafkaTopicName,
   nodeRequester,
   operationSender,
+  sizeLevel,
 } from '@quorate/protocol/private'
 import {
   anyGroupName,
@@ -127,7 +129,7 @@ interface DeleteTopicOptions extends CallSettings {
   /**
    * Deletes a topic that is stuck in `closing` because one of its partitions is permanently lost. If the
    * topic has coordinated a committed transaction, any records of that transaction that are not yet readable
-   * in other topics are lost. Default: false.
+   * in other topics are lost. The call then emits the process warning QUORATE_DATA_AT_RISK. Default: false.
    */
   readonly force?: boolean
 }
@@ -169,6 +171,11 @@ export interface AddNodeOptions extends CallSettings {
 export interface ReplaceNodeOptions extends Omit<AddNodeOptions, 'address'> {
   /** The new address of the node, as `host:port`. By default the node keeps its address. */
   readonly address?: string
+  /**
+   * Decides what happens if the old node is running, or a partition has no quorum without it. With `false`, the call
+   * rejects, which needs feature level 8. With `true`, nothing is checked. By default, the node is replaced with a warning.
+   */
+  readonly force?: boolean
 }
 
 /** Options of `admin.rebalance`. */
@@ -367,18 +374,30 @@ export class Admin {
 
   /**
    * Replaces a node that has lost its data directory, so that it can rejoin empty under a new
-   * incarnation. Fails while the old node is reachable. Once it succeeds, the old data directory can
-   * never rejoin the cluster. Returns the list of members to write into the node's cluster plan file.
+   * incarnation. Once it succeeds, the old data directory can never rejoin the cluster. Returns the list of
+   * members to write into the node's cluster plan file.
+   *
+   * Pass `force: false`, so that the call rejects with QUORATE_NODE_ALIVE if the old node is running, and with
+   * QUORATE_DATA_AT_RISK if a partition has no quorum without it. Otherwise these cases only cause a process warning.
    */
   async replaceNode(request: ReplaceNodeOptions): Promise<NodeAddReply> {
-    checkOptions('replaceNode', request, adding)
-    const { node, incarnation, address } = request
+    checkOptions('replaceNode', request, { ...adding, force: true })
+    const { node, incarnation, address, force } = request
     const body = {
       node: text('node', node),
       incarnation: text('incarnation', incarnation),
       ...(isGiven(address) ? { address: text('address', address) } : {}),
+      ...(isGiven(force) ? { force: flag('force', force) } : {}),
     }
-    return adminCall(this.#core, { verb: 'node-replace', body }, request)
+    if (body.force !== false) return adminCall(this.#core, { verb: 'node-replace', body }, request)
+    // A node of an earlier version would ignore `force`, and replace the node unchecked.
+    const leftMs = timeLeft(this.#core, request)
+    const { level = 1 } = await adminCall(this.#core, { verb: 'status' }, request)
+    if (level < sizeLevel) {
+      const detail = `force: false needs feature level ${sizeLevel}, but the cluster has level ${level}; use quorate cluster replace-node`
+      throw new QuorateError('QUORATE_UNSUPPORTED', detail)
+    }
+    return adminCall(this.#core, { verb: 'node-replace', body }, { ...request, timeout: leftMs() })
   }
 
   /**
@@ -395,7 +414,8 @@ export class Admin {
    * Declares that a node's disk is permanently lost. Use it when `replaceNode` cannot work because the
    * metadata log has no leader. The reachable nodes then refuse that node, and their shards stop
    * waiting for it. Fails while any of these nodes is still connected to the lost one. The reply lists which
-   * nodes have recorded the decision, and which could not be reached.
+   * nodes have recorded the decision, and which could not be reached. If a partition has no quorum without the
+   * node, the call emits the process warning QUORATE_DATA_AT_RISK.
    */
   async giveUpNode(node: string, options: GiveUpNodeOptions = {}): Promise<GiveUpReply> {
     checkOptions('giveUpNode', options, givingUp)

@@ -22,6 +22,9 @@ export function callSettingsOf(options: CallSettings): CallSettings {
   }
 }
 
+/** The operations whose reply has a `warning` if the change can lose acknowledged records. */
+const riskyVerbs: ReadonlySet<Verb> = new Set(['delete', 'node-replace', 'node-give-up'])
+
 export function adminCall<Each extends Verb>(
   core: ClientCore,
   request: VerbCall<Each>,
@@ -34,7 +37,12 @@ export function adminCall<Each extends Verb>(
   const timeoutMs = durationMs('timeout', options.timeout ?? defaultMs)
   const deadlineMs = needsProgress in options ? Math.min(timeoutMs, callDeadlineMs) : timeoutMs
   return abortable(signal, (resolve, reject) =>
-    callApi(core, request, deadlineMs, (error, reply) => (error ? reject(error) : resolve(reply!))),
+    callApi(core, request, deadlineMs, (error, reply) => {
+      if (error) return reject(error)
+      const { warning } = (riskyVerbs.has(request.verb) ? reply : {}) as { warning?: string }
+      if (warning !== undefined) core.environment.warn?.('QUORATE_DATA_AT_RISK', warning)
+      resolve(reply!)
+    }),
   )
 }
 

@@ -64,6 +64,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
     cluster: clusterViewOf(parts),
     plan: publicPlanOf(parts.opened.identity.plan),
     guard: parts.guard,
+    log: environment.log,
     shares: parts.logins.shares,
     reports,
     access: parts.access,

@@ -130,6 +130,7 @@ export class FakeNode implements NodeContext {
     },
   }
   readonly auditLog = recordingLog()
+  readonly log = recordingLog()
   readonly guard = new Guard(
     new CurrentAccess(openTable, false),
     new Audit(this.auditLog, { monotonicMs: () => this.nowMs, setTimer: () => 0 }),

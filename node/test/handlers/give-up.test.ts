@@ -88,6 +88,16 @@ describe('giving up a node', () => {
     expect(context.proposals).toEqual([])
   })
 
+  test('warns of a partition that has no quorum without it', () => {
+    context.create('t', 1)
+    context.builder.addNode('n4')
+    context.builder.addNode('n5')
+    context.down.add('n2')
+    const request = ask()
+    for (const each of [0, 1, 2, 3]) context.questions[each]!.answer({ answer: true })
+    expect(request.json.warning).toMatch(/^n3 was given up, but t\/0 would have no quorum/)
+  })
+
   test('names the nodes that do not know of it yet', () => {
     context.builder.addNode('n4')
     context.builder.addNode('n5')

@@ -63,7 +63,7 @@ describe('adding and replacing a node', () => {
         { id: 'n4', incarnation, address: 'h:4', metadataReplicaId: 1001, sinceIndex: 1 },
       ],
     })
-    const again = ask('node-replace', undefined, { node: 'n2', incarnation })
+    const again = ask('node-replace', undefined, { node: 'n2', incarnation, force: true })
     commit()
     expect(again.json.members[1]).toEqual({
       id: 'n2',
@@ -92,6 +92,7 @@ describe('adding and replacing a node', () => {
     commit()
     expect(request.code).toBe('QUORATE_NODE_EXISTS')
     const unknown = ask('node-replace', undefined, { node: 'n9', incarnation })
+    caughtUp()
     commit()
     expect(unknown.code).toBe('QUORATE_UNKNOWN_NODE')
   })

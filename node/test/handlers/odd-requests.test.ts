@@ -336,6 +336,7 @@ const table: Table = {
     node: [...node, ['n 2', 'node must have 1 to 32 characters from']],
     incarnation,
     address: [['10.0.0.4', 'address must be host:port']],
+    force: each('force must be true or false', 'true', 1),
   },
   'node-remove': { node },
   'node-give-up': {

@@ -104,7 +104,9 @@ test('a home that is lost is named, and goes by force at the price of what it ha
   expect(client.call('delete', 'home', { force: true })).toEqual({
     topic: 'home',
     topicId: home.topicId,
+    warning: expect.stringMatching(/^home was deleted .* partition 0 .* may be incomplete/),
   })
+  expect(cluster.events(holder.node, 'cluster.data-at-risk')).toHaveLength(1)
   cluster.pass(timeoutMs)
   expect(endOf(holder)).toBe(0)
 })

@@ -203,7 +203,9 @@ export class MembershipFaults {
   /** Asks the cluster to accept the node, then formats it from the reply and starts it. */
   #bring(kind: 'add-node' | 'replace-node', verb: Verb, node: SimulatedNode): void {
     const { address, name } = node
-    const body = { node: name, incarnation: this.#cluster.drawHex(16), address }
+    // The fault atlas has already decided that the cluster can do without the disk.
+    const force = kind === 'replace-node' && { force: true }
+    const body = { node: name, incarnation: this.#cluster.drawHex(16), address, ...force }
     node.crash('power')
     // The remains of a damaged data directory would prevent formatting a new one.
     node.disk.tree.lose(dataFolder)

@@ -127,9 +127,7 @@ function* survey(
   older: ReadonlySet<string>,
   wanted: { readonly topics: readonly TopicMetadata[]; readonly ranges: readonly PartitionRange[] },
 ): Steps<PartitionSurvey> {
-  const rows = new Map(
-    yield* mapInSteps([...answers], ([node, own]) => [node, byKey(own)] as const),
-  )
+  const rows = yield* rowsByNode(answers)
   const isInPage = containedIn(wanted.ranges)
   const found: PartitionSurvey = { summaries: [], leaderless: 0, hasDoubt: false }
   let visited = 0
@@ -145,6 +143,26 @@ function* survey(
     }
   }
   return found
+}
+
+/** What the nodes have answered to `replicaRowsMethod`, and which of them are too old to know it. */
+export interface RowAnswers {
+  readonly answers: ReadonlyMap<string, readonly ReplicaRow[]>
+  readonly older: ReadonlySet<string>
+}
+
+/** Returns a function that describes any partition by these answers. */
+export function* summarizer(
+  context: Context,
+  { answers, older }: RowAnswers,
+): Steps<(topic: TopicMetadata, places: TopicPartition) => PartitionSummary> {
+  const rows = yield* rowsByNode(answers)
+  return ({ id, name }, places) =>
+    summaryOf(name, places.partition, standingOf(context, { rows, older }, id, places))
+}
+
+function* rowsByNode(answers: RowAnswers['answers']): Steps<Reports['rows']> {
+  return new Map(yield* mapInSteps([...answers], ([node, own]) => [node, byKey(own)] as const))
 }
 
 /** Parses the paging token, and returns a test of whether a partition comes after it. */

@@ -11,11 +11,13 @@ import { type Task, unwrap } from '../../api/task.ts'
 import { type GivenUpNode, givenUpFields } from '../../storage/folder/given-up-file.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { callEach } from '../common/peer-calls.ts'
+import { reportRisk } from '../common/risk.ts'
+import { checkGiveUp, type LossContext } from './loss-check.ts'
 
 type Context = Needs<'cluster' | 'metadata' | 'peers' | 'givenUp'>
 
 function* handleGiveUp(
-  context: Context,
+  context: Context & LossContext & Needs<'log'>,
   request: ApiRequest<'node-give-up'>,
 ): ReplyTask<'node-give-up'> {
   const nodeId = request.body.node
@@ -41,11 +43,13 @@ function* handleGiveUp(
     throw new QuorateError('QUORATE_NO_QUORUM', detail)
   }
   yield* takeStep(context, peers, { ...node, only: 'ask' })
+  const warning = yield* checkGiveUp(context, request)
   yield* takeStep(context, [context.cluster.self], { ...node, only: 'keep' })
+  const risk = reportRisk(context, request, warning)
   yield* takeStep(context, peers, { ...node, only: 'keep' })
   const by = [context.cluster.self, ...peers].sort()
   const unreached = others.filter((each) => !peers.includes(each))
-  return { node: nodeId, incarnation, by, unreached }
+  return { node: nodeId, incarnation, by, unreached, ...risk }
 }
 
 /**

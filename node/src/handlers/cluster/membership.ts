@@ -28,8 +28,10 @@ import {
 import { zonePattern, zoneRule } from '../../text/zone-name.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { applyChange, synchronize } from '../common/metadata.ts'
+import { reportRisk } from '../common/risk.ts'
 import { missingTopic, resolveTopic } from '../common/topic-lookup.ts'
 import { afterElections } from './elections.ts'
+import { checkReplacement } from './loss-check.ts'
 import { gatherShards, type ShardsAnswer } from './shards.ts'
 
 type Context = Needs<
@@ -42,6 +44,8 @@ type Context = Needs<
   | 'replicas'
   | 'reports'
   | 'givenUp'
+  | 'shares'
+  | 'log'
 >
 
 function* handleNodeAdd(context: Context, request: ApiRequest<'node-add'>): ReplyTask<'node-add'> {
@@ -65,8 +69,10 @@ function* handleNodeReplace(
     const detail = `incarnation ${incarnation} of ${nodeId} was given up; use a new incarnation`
     throw new QuorateError('QUORATE_WRONG_NODE', detail)
   }
+  const warning = yield* checkReplacement(context, request)
   yield* applyChange(context, { kind: 'replace-node', nodeId, incarnation, address })
-  return nodeAdded(context, { nodeId, incarnation })
+  const risk = reportRisk(context, request, warning)
+  return { ...nodeAdded(context, { nodeId, incarnation }), ...risk }
 }
 
 /**

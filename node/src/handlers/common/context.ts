@@ -17,6 +17,7 @@ import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { ProposalResult } from '../../metadata/metadata-message.ts'
 import type { MetadataRequest } from '../../metadata/metadata-request.ts'
 import type { ChangeLog } from '../../observe/change-log.ts'
+import type { EventLog } from '../../observe/log.ts'
 import type { NodeHistory } from '../../partition/activity/node-history.ts'
 import type { NodeChecks } from '../../partition/checks/node-checks.ts'
 import type { NodePause } from '../../partition/cut/node-pause.ts'
@@ -49,6 +50,7 @@ export interface NodeContext {
   /** The cluster plan from which this node was formatted. */
   readonly plan: PublicPlan
   readonly guard: Guard
+  readonly log: Pick<EventLog, 'warn'>
   /** Spreads work that could take long over several turns of the event loop. */
   readonly shares: TimeShares
   /** Does the same for this node's part of a report, whichever node has asked for it. */

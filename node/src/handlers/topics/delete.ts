@@ -22,48 +22,55 @@ import {
   trySynchronize,
   withRequestId,
 } from '../common/metadata.ts'
+import { reportRisk } from '../common/risk.ts'
 import { missingTopic } from '../common/topic-lookup.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'held'>
 
 const pollMs = 100
 
-function* handleDelete(context: Context, request: ApiRequest<'delete'>): ReplyTask<'delete'> {
-  const topicId = yield* deleteAndWait(
-    context,
-    { name: request.topic },
-    request.body.force === true,
-  )
-  return { topic: request.topic, topicId: context.cluster.topicIds.toClient(topicId) }
+function* handleDelete(
+  context: Context & Needs<'log'>,
+  request: ApiRequest<'delete'>,
+): ReplyTask<'delete'> {
+  const { topic: name, body } = request
+  const { topicId, warning } = yield* deleteAndWait(context, { name }, body.force === true)
+  const risk = reportRisk(context, request, warning)
+  return { topic: name, topicId: context.cluster.topicIds.toClient(topicId), ...risk }
 }
 
-/** Deletes a topic, waits until it is gone, and returns its id. */
+/** Deletes a topic, and waits until it is gone. Returns its id, and a warning if `force` has cut its closing short. */
 export function* deleteAndWait(
   context: Context,
   topic: Pick<DeleteTopicRequest, 'name' | 'topicId'>,
   force = false,
-): Task<number> {
+): Task<{ topicId: number; warning: string | undefined }> {
   const deadline = yield* adminDeadline()
   const reply = yield* applyChange(context, { kind: 'delete-topic', ...topic }, (error) =>
     error.code === 'QUORATE_UNKNOWN_TOPIC' ? missingTopic(topic.name) : error,
   )
   const topicId = required(reply.topicId, 'a deletion reports the id of its topic')
-  if (reply.closing) yield* awaitDeletion(context, topicId, deadline, force)
-  return topicId
+  const warning = reply.closing
+    ? yield* awaitDeletion(context, topicId, deadline, force)
+    : undefined
+  return { topicId, warning }
 }
 
-/** Waits until a closing topic is deleted. If that takes too long, it throws an error with the reason. */
+/**
+ * Waits until a closing topic is deleted. If that takes too long, it throws an error with the reason. With `force`, it
+ * deletes the topic instead, and returns a warning if a partition had not closed.
+ */
 function* awaitDeletion(
   context: Context,
   topicId: number,
   deadline: Deadline,
   force: boolean,
-): Task {
+): Task<string | undefined> {
   // At most half of the remaining time is spent waiting, so that a forced deletion still has time.
   const wait = yield* deadlineIn(Math.min(deadline.leftMs() / 2, limits.closingWaitMs))
   let closing: TopicClosing | undefined
   for (;;) {
-    if (isDeleted(context, topicId)) return
+    if (isDeleted(context, topicId)) return undefined
     const topic = context.metadata().topicById(topicId)
     closing ??= topic && new TopicClosing(context, topic)
     if (wait.leftMs() === 0) break
@@ -76,12 +83,16 @@ function* awaitDeletion(
     const detail = `${deletion.name} is closing and will be deleted automatically; it is waiting for ${closing.waitsFor()}`
     throw new QuorateError('QUORATE_TIMEOUT', detail)
   }
+  const warning = closing.isOpen
+    ? `${deletion.name} was deleted while it was waiting for ${closing.waitsFor()}. Its committed transactions may be incomplete, because other topics drop the records that they still hold for them`
+    : undefined
   const outcome = yield* propose(context, deletion, deadline.atMs)
   const error = 'error' in outcome ? outcome.error : outcome.value.reply.error
   if (error !== undefined && error.code !== 'QUORATE_UNKNOWN_TOPIC') {
     throw new QuorateError(error.code, error.detail, { outcome: 'unknown' })
   }
   yield* trySynchronize(context, deadline.atMs)
+  return warning
 }
 
 /** The maximum number of partitions with a close request in flight. */
@@ -114,6 +125,11 @@ class TopicClosing {
       this.#unasked = [...this.#open.keys()].filter((each) => !this.#asked.has(each)).reverse()
     }
     this.#advance()
+  }
+
+  /** True until every partition has closed. */
+  get isOpen(): boolean {
+    return this.#open.size > 0
   }
 
   /** Describes what the topic's deletion is waiting for. The text is used in an error message. */
