@@ -28,6 +28,7 @@ test('deleted WAL files lose nothing, and a missing data directory fails the che
   await expect.poll(() => node!.ready()).toBe(false)
   const { exitCode, stdout } = await check()
   expect(stdout).toContain('was deleted, moved or replaced while the node was running')
+  expect(stdout).toMatch(/Run `quorate backup create` now.* Never stop all nodes/)
   expect(exitCode).toBe(1)
   renameSync(`${node!.data}.moved`, node!.data)
   await expect.poll(checked, { timeout: 60_000 }).toBe(0)
