@@ -35,7 +35,7 @@ function encodeShare(share: KafkaShare): Uint8Array {
   head.write(topicName, 8)
   for (const [at, value] of [share.partitions.length, ...share.partitions].entries())
     head.writeInt32BE(value, assignmentHeadBytes + 4 * at)
-  return Buffer.concat([head, encode(share)])
+  return Uint8Array.of(...head, ...encode(share))
 }
 
 function decodeShare(bytes: Uint8Array): KafkaShare | undefined {
