@@ -3,6 +3,7 @@
 import type { Host } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
 import { pause } from '../../common/abort.ts'
+import { shown } from '../../common/arguments.ts'
 import type { StoreCaller } from '../caller.ts'
 import { aborted, codeOf, lasting, textOf } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
@@ -27,7 +28,10 @@ const corrupt = 11
 const full = 13
 const notADatabase = 26
 
-const durability = 'select synchronous, journal_mode from pragma_synchronous, pragma_journal_mode'
+const durability = `select synchronous, journal_mode,
+    (select file from pragma_database_list where name = 'main') as file,
+    (select min(name) from pragma_database_list where name not in ('main', 'temp') and file <> '') as attached
+  from pragma_synchronous, pragma_journal_mode`
 const synchronousFull = 2
 /**
  * The value of `synchronous = EXTRA`. With `journal_mode = DELETE`, a commit deletes the journal, and only
@@ -43,6 +47,7 @@ export class SqliteConnection {
   #lockedUntilMs = Number.NEGATIVE_INFINITY
   /** True from the end of a transaction until the event loop has had another turn. */
   #awaitsTurn = false
+  #hasWarnedOfAttached = false
 
   constructor(database: DriverDatabase) {
     this.database = database
@@ -66,7 +71,7 @@ export class SqliteConnection {
     run: () => Result | Promise<Result>,
   ): Promise<Result | undefined> {
     await this.#leaveToOthers(caller)
-    const begun = await this.#whenFree(() => this.#begin(), caller, waitMs).catch(
+    const begun = await this.#whenFree(() => this.#begin(caller), caller, waitMs).catch(
       (error: unknown) => Promise.reject(caller.signal?.aborted ? error : failureOf(error)),
     )
     if (!begun) return undefined
@@ -92,11 +97,20 @@ export class SqliteConnection {
    * Begins a durable transaction. The program may change the durability pragmas at any time, so each call
    * checks them.
    */
-  #begin(): void {
+  #begin({ warn }: StoreCaller): void {
     this.database.exec('pragma busy_timeout = 0')
-    const [synchronous, journalMode] = Object.values(
+    const [synchronous, givenMode, file, attached] = Object.values(
       this.#run(durability, (statement) => statement.get()) as object,
     )
+    const journalMode = safeJournalMode(givenMode, file !== '')
+    if (journalMode !== givenMode) this.database.exec(`pragma main.journal_mode = ${journalMode}`)
+    if (attached !== null && !this.#hasWarnedOfAttached) {
+      this.#hasWarnedOfAttached = true
+      warn?.(
+        'QUORATE_UNSUPPORTED',
+        `sqliteStore: the database ${shown(attached)} is attached. A crash can lose or repeat the work's changes to it, so keep the tables that the work changes in the main database`,
+      )
+    }
     const needed = journalMode === 'delete' ? synchronousExtra : synchronousFull
     if (Number(synchronous) < needed) this.database.exec(`pragma synchronous = ${needed}`)
     this.database.exec('begin immediate')
@@ -181,6 +195,15 @@ export class SqliteConnection {
       await pause(caller, storeLimits.busyMs)
     }
   }
+}
+
+/**
+ * Returns the journal mode to use in place of `mode`. Without a journal, ROLLBACK undoes nothing, and without one on
+ * disk, a crash can corrupt the file.
+ */
+function safeJournalMode(mode: string, isFile: boolean): string {
+  if (mode !== 'off' && mode !== 'memory') return mode
+  return isFile ? 'truncate' : 'memory'
 }
 
 /** Tests an error's result code. `node:sqlite` reports it as a number, and other drivers as a name. */

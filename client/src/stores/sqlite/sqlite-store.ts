@@ -40,8 +40,8 @@ export interface SqliteDatabase {
  * `client.consume`, `client.producer` or `runOnce`. The store creates its table on first use and
  * runs one transaction at a time.
  *
- * Give the store a connection that nothing else uses. It sets the busy timeout to 0, and raises
- * `synchronous` so that a commit survives a power cut.
+ * Give the store a connection that nothing else uses. It sets the busy timeout to 0, and changes
+ * `synchronous` and `journal_mode` if a commit would otherwise not survive a power cut.
  *
  * Your work gets `tx`, the connection inside an open transaction. Return to commit, or throw to
  * roll back: `tx` refuses BEGIN, COMMIT and ROLLBACK. Statements prepared on `tx` cannot be used
