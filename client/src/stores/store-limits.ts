@@ -1,6 +1,15 @@
 // The limits and delays of stores, and of producers that use a store.
 
+const dayMs = 86_400_000
+
 export const storeLimits = {
+  /** How long a store keeps a key by default, unless it is a consumer's mark. */
+  keepMs: (7 * dayMs) as number,
+  /**
+   * How long a store keeps a mark by default. It must outlast every replay of its message. With the default settings, a
+   * message can wait 8 days for its last attempt, and is then a dead letter for up to 31 days.
+   */
+  markKeepMs: (40 * dayMs) as number,
   /** How many connections of a pool the stores leave free for the rest of the program. */
   freeConnections: 2,
   /** The size that is assumed for a pool that does not report its own. */
@@ -17,6 +26,8 @@ export const storeLimits = {
    * The interval of the heartbeats that keep a PostgreSQL transaction alive while the work sends no query.
    */
   heartbeatMs: 5_000,
+  /** The store warns if the work has used a second connection of its pool for this long. */
+  outsideWaitMs: 5_000,
   /**
    * The minimum lock timeout. With a shorter one, the brief lock that PostgreSQL takes to extend a table
    * could be mistaken for a locked key.

@@ -76,7 +76,10 @@ export interface StoreOptions {
    * PostgreSQL, it may also be `'schema.table'`. Default: `'quorate_once'`.
    */
   readonly table?: string
-  /** The minimum time for which the store remembers a key. A number means milliseconds. Default: `'7d'`. */
+  /**
+   * The minimum time for which the store remembers a key. A number means milliseconds. By default, it remembers a
+   * handled message for 40 days, which outlasts a dead letter, and a call of `runOnce` for 7 days.
+   */
   readonly keep?: Duration
 }
 

@@ -9,8 +9,8 @@
 // A row that a producer commits never expires, because the broker may ask about it at any later time and
 // a missing row means rollback. The producer deletes the row once the broker has confirmed the commit.
 import { QuorateError } from '@quorate/protocol'
-import { invalid, shown } from '../common/arguments.ts'
-import { durationMs } from '../common/duration.ts'
+import { invalid, isGiven, shown } from '../common/arguments.ts'
+import { type Duration, durationMs } from '../common/duration.ts'
 import { checkOptions } from '../common/options.ts'
 import type { StoreCaller } from './caller.ts'
 import type { StoreEntry, StoreOptions, StoreResult } from './store.ts'
@@ -18,6 +18,7 @@ import { DatabaseChanged, LastingFault, textOf } from './store-errors.ts'
 import { storeLimits } from './store-limits.ts'
 
 export const halfKeyPrefix = 'quorate/half/'
+export const markKeyPrefix = 'quorate/mark/'
 export const columns = 'key, signature, result, created_at, expires_at'
 
 export interface StoreRow {
@@ -102,17 +103,27 @@ export function tableGone(name: string, cause: unknown, { warn }: StoreCaller): 
 /** Caps `keep` at 1,000 years, because longer durations could overflow a PostgreSQL timestamp. */
 const longestKeepMs = 1000 * 365 * 86_400_000
 
+/** Validates the option `keep`, and returns a function that says how long to keep a key. */
+export function keepRule(keep: Duration | undefined): (key: string) => number {
+  if (isGiven(keep)) {
+    const keepMs = durationMs('keep', keep)
+    if (keepMs >= 1) return () => keepMs
+    throw invalid("keep is 0, but must be at least 1 ms; use a duration such as '7d'")
+  }
+  return (key) => (key.startsWith(markKeyPrefix) ? storeLimits.markKeepMs : storeLimits.keepMs)
+}
+
 export class RowExpiry {
-  readonly #keepMs: number
+  readonly #keepMsOf: (key: string) => number
   /** When expired rows were last deleted. It is reset if some may remain, so that the next transaction deletes more. */
   #sweptMs = Number.NEGATIVE_INFINITY
 
-  constructor(keepMs: number) {
-    this.#keepMs = Math.min(keepMs, longestKeepMs)
+  constructor(keepMsOf: (key: string) => number) {
+    this.#keepMsOf = (key) => Math.min(keepMsOf(key), longestKeepMs)
   }
 
   keepMsOf(key: string): number | null {
-    return key.startsWith(halfKeyPrefix) ? null : this.#keepMs
+    return key.startsWith(halfKeyPrefix) ? null : this.#keepMsOf(key)
   }
 
   /**
@@ -121,7 +132,7 @@ export class RowExpiry {
    * about it, so it has already ended when this row is inserted, and its key is never used again.
    */
   fenceKeepMsOf(key: string): number | null {
-    return key.startsWith(halfKeyPrefix) ? this.#keepMs : null
+    return key.startsWith(halfKeyPrefix) ? this.#keepMsOf(key) : null
   }
 
   /**
@@ -130,7 +141,8 @@ export class RowExpiry {
    */
   beginsSweep({ host }: StoreCaller): boolean {
     const nowMs = host.monotonicMs()
-    if (Math.abs(nowMs - this.#sweptMs) < Math.min(storeLimits.sweepMs, this.#keepMs)) return false
+    const everyMs = Math.min(storeLimits.sweepMs, this.#keepMsOf(''))
+    if (Math.abs(nowMs - this.#sweptMs) < everyMs) return false
     this.#sweptMs = nowMs
     return true
   }
@@ -160,7 +172,5 @@ export function tableSettings(
       `${call}: table is ${shown(name)}, not a name of up to 63 letters, digits and underscores`,
     )
   }
-  const keepMs = durationMs('keep', options.keep ?? '7d')
-  if (keepMs < 1) throw invalid("keep is 0, but must be at least 1 ms; use a duration such as '7d'")
-  return { name, expiry: new RowExpiry(keepMs) }
+  return { name, expiry: new RowExpiry(keepRule(options.keep)) }
 }

@@ -14,6 +14,7 @@ import { keptText } from '../sql-store.ts'
 import type { Lease, Store, StoreEntry, StoreResult } from '../store.ts'
 import { aborted, afterWork, lasting, textOf } from '../store-errors.ts'
 import { storeLimits } from '../store-limits.ts'
+import { keepRule } from '../table.ts'
 import { RedisConnection, type ScriptReply } from './connection.ts'
 import { type ScriptName, scripts } from './scripts.ts'
 
@@ -21,7 +22,10 @@ import { type ScriptName, scripts } from './scripts.ts'
 export interface RedisStoreOptions {
   /** The prefix of every Redis key that the store writes. Default: `'quorate:'`. */
   readonly prefix?: string
-  /** How long the store remembers that work was done. A number means milliseconds. Default: `'7d'`. */
+  /**
+   * How long the store remembers that work was done. A number means milliseconds. By default, it remembers a handled
+   * message for 40 days, which outlasts a dead letter, and a call of `runOnce` for 7 days.
+   */
   readonly keep?: Duration
   /**
    * How long a key stays locked after the process that works on it has crashed. After that, the
@@ -56,16 +60,15 @@ export function redisStore(
   const connection = new RedisConnection(client)
   checkOptions('redisStore', options, { prefix: true, keep: true, lease: true })
   const prefix = keptText('prefix', options.prefix ?? 'quorate:')
-  const keepMs = durationMs('keep', options.keep ?? '7d')
+  const keepMsOf = keepRule(options.keep)
   const leaseMs = durationMs('lease', options.lease ?? '30s')
-  if (keepMs < 1) throw invalid("keep is 0, but must be at least 1 ms; use a duration such as '7d'")
   // Someone who writes `lease: 30` probably means seconds, and would see work run twice.
   if (leaseMs < storeLimits.shortestLeaseMs) {
     throw invalid(
       `lease is ${typeof options.lease === 'string' ? options.lease : `${leaseMs} ms`}, but must be at least ${durationText(storeLimits.shortestLeaseMs)}; use a duration such as '30s'`,
     )
   }
-  const settings = { connection, prefix, keepMs, leaseMs }
+  const settings = { connection, prefix, keepMsOf, leaseMs }
   return publicOnce((entry, { work }, caller) => new LeasedRun(settings, entry, caller).run(work))
 }
 
@@ -73,7 +76,7 @@ interface RedisSettings {
   readonly connection: RedisConnection
   readonly prefix: string
   readonly leaseMs: number
-  readonly keepMs: number
+  keepMsOf(key: string): number
 }
 
 class LeasedRun {
@@ -204,7 +207,8 @@ class LeasedRun {
   }
 
   #send(step: ScriptName, ...values: (string | number)[]): Promise<ScriptReply> {
-    const { connection, leaseMs, keepMs } = this.#settings
+    const { connection, leaseMs, keepMsOf } = this.#settings
+    const keepMs = keepMsOf(this.#entry.key)
     return connection.run(scripts[step], this.#key, [this.#owner, leaseMs, keepMs, ...values])
   }
 
