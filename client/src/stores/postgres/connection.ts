@@ -24,6 +24,7 @@ export interface PoolClient {
 export interface Pool {
   connect(): Promise<PoolClient>
   readonly idleCount?: number
+  readonly waitingCount?: number
 }
 
 /** The state of the session when a transaction began. */

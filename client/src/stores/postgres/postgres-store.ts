@@ -4,7 +4,7 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { invalid, isGiven, shown } from '../../common/arguments.ts'
-import type { StoreCaller } from '../caller.ts'
+import { type StoreCaller, unlessAborted } from '../caller.ts'
 import { publicStore } from '../public-store.ts'
 import { SqlStore } from '../sql-store.ts'
 import type { DatabaseStore, StoreEntry, StoreOptions, StoreResult } from '../store.ts'
@@ -31,7 +31,9 @@ import {
 import { findId, idQuery, readId } from './database-id.ts'
 import { sqlStates, stateOf } from './failures.ts'
 import { beginHeartbeat, LentClient } from './lent-client.ts'
-import { type Orm, type OrmTransaction, ormTransaction, runInOrm } from './orm.ts'
+import { type Orm, ormTransaction, runInOrm } from './orm.ts'
+import type { OrmTransaction, Outcome, OutcomeListener } from './orm-transaction.ts'
+import { watchOutsideQueries } from './outside-queries.ts'
 
 /** A `Pool` of the `pg` package, or an object with the same `connect` method. */
 export interface PostgresPool<PoolClient> {
@@ -112,6 +114,12 @@ interface Unanswered {
   readonly error: unknown
 }
 
+/** The outcome of one transaction as far as it is known, and the ORM's listener for it. */
+interface Ending {
+  outcome: Outcome
+  listener?: OutcomeListener
+}
+
 const longestLockMs = 2 ** 31 - 1
 /**
  * Matches the SQLSTATEs of a failed COMMIT that prove that the transaction was rolled back. They come from
@@ -143,13 +151,32 @@ class PostgresTable implements StoreTable<unknown> {
     steps: OnceSteps<unknown>,
     caller: StoreCaller,
   ): Promise<StoreResult> {
-    const end = await this.#connected(caller, (connected) => this.#run(connected, entry, steps))
+    const ending: Ending = { outcome: 'rolled-back' }
+    try {
+      const end = await this.#once(entry, steps, caller, ending)
+      ending.outcome = end.state === 'done' && end.first ? 'committed' : 'rolled-back'
+      return end
+    } finally {
+      if (ending.listener !== undefined) await tellOutcome(ending.listener, ending.outcome, caller)
+    }
+  }
+
+  async #once(
+    entry: StoreEntry,
+    steps: OnceSteps<unknown>,
+    caller: StoreCaller,
+    ending: Ending,
+  ): Promise<StoreResult> {
+    const end = await this.#connected(caller, (connected) =>
+      this.#run(connected, entry, steps, ending),
+    )
     if (end.state !== 'unanswered') return end
     const row = await this.#connected(caller, (other) =>
       this.#claim(other, entry.key, steps.databaseId),
     ).catch(() => undefined)
     if (row?.isOwn) throw aborted('PostgreSQL did not commit', end.error)
     if (row !== undefined) return keptResult(entry.key, row, row.writer === end.writer)
+    ending.outcome = 'unknown'
     const detail = `PostgreSQL did not answer COMMIT: ${textOf(end.error)}`
     throw new QuorateError('QUORATE_TIMEOUT', detail, { cause: end.error })
   }
@@ -187,6 +214,7 @@ class PostgresTable implements StoreTable<unknown> {
     connected: Connected,
     entry: StoreEntry,
     steps: OnceSteps<unknown>,
+    ending: Ending,
   ): Promise<StoreResult | Unanswered> {
     const { connection, table } = connected
     await this.#sweep(connected)
@@ -198,9 +226,7 @@ class PostgresTable implements StoreTable<unknown> {
     let { writer } = claimed
     let result: string
     try {
-      result = await new LentClient(connection).run((tx) =>
-        this.#orm ? runInOrm(this.#orm, tx, steps.work, connection.caller.signal) : steps.work(tx),
-      )
+      result = await this.#work(connection, entry.key, steps, ending)
       if (result !== '' || keepMs !== null || steps.fenceKey !== undefined) {
         const row = { ...entry, result, keepMs, fenceKey: steps.fenceKey }
         writer = await keepResult(connection, table, row, claimed.session)
@@ -219,6 +245,23 @@ class PostgresTable implements StoreTable<unknown> {
       return { state: 'unanswered', writer, error }
     }
     throw aborted('PostgreSQL answered COMMIT with ROLLBACK, because a statement had failed')
+  }
+
+  #work(
+    connection: PostgresConnection,
+    key: string,
+    steps: OnceSteps<unknown>,
+    ending: Ending,
+  ): Promise<string> {
+    const { caller } = connection
+    const work = (tx: unknown): Promise<string> =>
+      watchOutsideQueries(this.#pool, key, caller, () => steps.work(tx))
+    const whenEnded = (listener: OutcomeListener): void => {
+      ending.listener = listener
+    }
+    return new LentClient(connection).run((tx) =>
+      this.#orm ? runInOrm(this.#orm, tx, work, caller.signal, whenEnded) : work(tx),
+    )
   }
 
   /**
@@ -295,6 +338,20 @@ class PostgresTable implements StoreTable<unknown> {
     await connection.commit()
     return rowCount ?? 0
   }
+}
+
+/** Calls the ORM's listener, and waits for it unless the caller gives up. Its failure cannot change the outcome. */
+async function tellOutcome(
+  listener: OutcomeListener,
+  outcome: Outcome,
+  { signal, warn }: StoreCaller,
+): Promise<void> {
+  const told = listener(outcome).catch((error: unknown) => {
+    const end = outcome === 'committed' ? 'was committed' : 'had ended'
+    const text = `a subscriber of the ORM failed after the transaction ${end}: ${textOf(error)}`
+    warn?.('QUORATE_TRANSACTION_ENDED', text)
+  })
+  await unlessAborted(signal, () => told).catch(() => {})
 }
 
 const findStatement = `

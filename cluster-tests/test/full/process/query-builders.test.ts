@@ -5,7 +5,7 @@ import { DatabaseSync } from 'node:sqlite'
 import { postgresStore, runOnce, sqliteStore, TerminalError } from '@quorate/client'
 import Database from 'better-sqlite3'
 import type { Pool, PoolClient } from 'pg'
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { PostgresServer } from '../../../src/process/postgres-server.ts'
 import { needs } from '../../support/needs.ts'
 import { withDrizzle, withKnex, withKysely } from '../../support/query-builders.ts'
@@ -45,6 +45,45 @@ describe('postgresStore', needs('postgres'), () => {
         execute function act()`)
   const terminate = 'perform pg_terminate_backend(pg_backend_pid()), pg_sleep(10)'
   const lost = { code: 'QUORATE_TRANSACTION_ABORTED', retriable: true }
+
+  test('a change through the pool is reported once, but no read and no change of another caller', async () => {
+    using warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    const own = server.pool({ max: 3 })
+    const insert = (id: number) => own.query('insert into orders values ($1)', [id])
+    const runOnOwn = (input: number, work: (tx: PoolClient) => Promise<unknown>) =>
+      runOnce(postgresStore(own), { ...call, input }, async (tx) => void (await work(tx)))
+    const { promise: hasReader, resolve } = Promise.withResolvers<void>()
+    // These callers wait for the connection that the work releases.
+    const others = hasReader.then(() => Promise.all([1, 2, 3].map(insert)))
+    await runOnOwn(1, async (tx) => {
+      await own.query('delete from orders where id = 0')
+      const reader = await own.connect()
+      resolve()
+      await hasReader
+      reader.release()
+      await Promise.all([others, tx.query('insert into orders values (4)')])
+    })
+    expect(warned).not.toHaveBeenCalled()
+    for (const id of [5, 6]) await runOnOwn(id, () => insert(id))
+    expect(warned.mock.calls.map(([text]) => text)).toEqual([
+      expect.stringMatching(/the work for once\/.* ran INSERT on another connection than tx/),
+    ])
+  })
+
+  test('work that waits on the pool for a row that it has locked is reported', async () => {
+    const own = server.pool()
+    const { promise: warning, resolve } = Promise.withResolvers<unknown>()
+    using _warned = vi.spyOn(process, 'emitWarning').mockImplementation(resolve)
+    await pool.query('insert into orders values (1)')
+    let blocked: Promise<unknown> | undefined
+    const text = await runOnce(postgresStore(own), call, async (tx) => {
+      await tx.query('select from orders for update')
+      blocked = own.query('select from orders for update')
+      return warning
+    })
+    await blocked
+    expect(text).toContain('has used another connection than tx for 5 s')
+  })
 
   describe.each([
     ['Drizzle', withDrizzle],

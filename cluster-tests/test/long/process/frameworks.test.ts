@@ -38,6 +38,16 @@ const blocked = () => column('select pid from pg_locks where not granted')
 const noStock = () => Promise.reject(new Error('no stock'))
 const callOf = (input: string = randomUUID()) => ({ operation: 'test', caller: null, input })
 
+/** Collects the process warnings until the test ends. */
+function warnings(): string[] {
+  const texts: string[] = []
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((text) => {
+    texts.push(String(text))
+  })
+  onTestFinished(() => spy.mockRestore())
+  return texts
+}
+
 function runIn(store: DatabaseStore<unknown>, work: (tx: unknown) => unknown, input?: string) {
   return modules.quorate.runOnce(store, callOf(input), async (tx) => void (await work(tx)))
 }
@@ -183,7 +193,7 @@ describe('the guides to ORMs and frameworks', needs('postgres', 'frameworks'), (
       const { tx } = await promise
       await consumer.close({ signal: AbortSignal.abort() })
       await expect.poll(() => orm.pool.totalCount - orm.pool.idleCount).toBe(0)
-      await expect(async () => orm.insert(tx, 'late')).rejects.toThrow(/ended|closed/)
+      await expect(async () => orm.insert(tx, 'late')).rejects.toThrow(/ended|closed|released/)
       expect(await invoices()).toEqual([])
     })
 
@@ -273,6 +283,7 @@ describe('the guides to ORMs and frameworks', needs('postgres', 'frameworks'), (
     })
 
     test('more calls than connections keep their transactions apart, and leave nothing behind', async () => {
+      const warned = warnings()
       const ids = Array.from({ length: 40 }, (_, index) => `${index + 10}`)
       const commits = (id: string) => Number(id) % 2 === 0
       const work = async (tx: unknown, id: string) => {
@@ -282,6 +293,14 @@ describe('the guides to ORMs and frameworks', needs('postgres', 'frameworks'), (
       await Promise.allSettled(ids.map((id) => run((tx) => work(tx, id))))
       expect(await invoices()).toEqual(ids.filter(commits))
       expect(orm.pool.idleCount).toBe(orm.pool.totalCount)
+      expect(Object.hasOwn(orm.pool, 'connect')).toBe(false)
+      expect(warned.filter((text) => text.includes('can take effect twice'))).toEqual([])
+    })
+
+    test("a change through the application's main ORM object is reported", async () => {
+      const warned = warnings()
+      await run(() => orm.bypass('a'))
+      expect(warned).toContainEqual(expect.stringContaining('ran INSERT on another connection'))
     })
 
     test("the ORM's isolation level must be that of the pool", async () => {
@@ -299,6 +318,71 @@ describe('the guides to ORMs and frameworks', needs('postgres', 'frameworks'), (
     await onBadInvoice('perform pg_sleep(0.05)')
     await runIn(modules.prisma7.impatient, (tx) => modules.prisma7.insert(tx, 'bad'))
     expect(await invoices()).toEqual(['bad'])
+  })
+
+  test("Prisma 7 leaves a pool's own connect method in place, also during the work", async () => {
+    const { store, pool: own, insert } = modules.prisma7
+    using connect = vi.spyOn(own, 'connect')
+    await runIn(store, (tx) => {
+      expect(own.connect).toBe(connect)
+      return insert(tx, 'a')
+    })
+    expect(connect).toHaveBeenCalledTimes(1)
+    expect(own.connect).toBe(connect)
+  })
+
+  test('a client of another major version of Prisma is accepted with a warning', () => {
+    const warned = warnings()
+    modules.prisma7.onOtherPool(pool)
+    modules.quorate.postgresStore(pool, {
+      orm: { _clientVersion: '6.19.0', $transaction: noStock } as never,
+    })
+    expect(warned).toEqual([expect.stringMatching(/Prisma 6\.19\.0, .* only with Prisma 7/)])
+  })
+
+  test.each([[[]], [[{ afterTransactionCommit: () => {} }]]])(
+    'an entity of TypeORM loads a lazy relation after its transaction, with the subscribers %o',
+    async (subscribers: object[]) => {
+      const { store, find, dataSource } = modules.typeorm
+      dataSource.subscribers.push(...subscribers)
+      onTestFinished(() => void dataSource.subscribers.splice(0))
+      await pool.query(`insert into "Order" values ('a', 'ada', 1);
+        insert into "Invoice" values ('a', 1)`)
+      await using producer = client.producer({ store })
+      const returned = await producer.transaction((_send, tx) => find(tx, 'a'))
+      const thrown = await producer
+        .transaction(async (_send, tx) => Promise.reject(await find(tx, 'a')))
+        .catch((invoice: typeof returned) => invoice)
+      for (const invoice of [returned, thrown])
+        expect(await invoice.order).toMatchObject({ customer: 'ada' })
+    },
+  )
+
+  test("TypeORM's subscribers hear of a commit only after the store has committed", async () => {
+    const { store, insert, dataSource, pool: own } = modules.typeorm
+    const warned = warnings()
+    const heard: unknown[] = []
+    dataSource.subscribers.push({
+      async afterTransactionCommit({ manager }: { manager: Pick<Pool, 'query'> }) {
+        heard.push(await invoices())
+        await manager.query(`insert into "Invoice" values ('later', 1)`)
+        await noStock()
+      },
+      afterTransactionRollback: () => heard.push('rollback'),
+    })
+    onTestFinished(() => void dataSource.subscribers.splice(0))
+    await using producer = client.producer({ store })
+    const unsent = producer.transaction(async (send, tx) => {
+      await insert(tx, 'unsent')
+      send(modules.quorate.topic('missing'), 1)
+    })
+    await expect(unsent).rejects.toMatchObject({ code: 'QUORATE_UNKNOWN_TOPIC' })
+    await expect(runIn(store, noStock)).rejects.toThrow('no stock')
+    await runIn(store, (tx) => insert(tx, 'a'))
+    expect(heard).toEqual(['rollback', 'rollback', ['a']])
+    expect(await invoices()).toEqual(['a', 'later'])
+    expect(warned).toContainEqual(expect.stringContaining('was committed: no stock'))
+    await expect.poll(() => own.totalCount - own.idleCount).toBe(0)
   })
 
   test('tx has the extensions of its Prisma client', async () => {

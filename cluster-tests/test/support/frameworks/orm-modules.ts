@@ -15,6 +15,8 @@ export interface OrmModule {
   nested(tx: unknown, work: (tx: unknown) => Promise<unknown>): Promise<unknown>
   /** Runs a query through the application's main ORM object. */
   outside(): Promise<unknown>
+  /** Inserts an invoice through the application's main ORM object. */
+  bypass(orderId: string): Promise<unknown>
   /** Returns a store on `pool` whose ORM asks for serializable transactions. */
   serializable(pool: Pool): Promise<DatabaseStore<unknown>>
 }
@@ -43,6 +45,7 @@ const prisma7 = `
   ${sharedExports('tx.invoice', 'tx.invoice.create({ data: { orderId, cents: 1 } })', '$transaction')}
   export { store }
   export const outside = () => prisma.$transaction((own) => own.order.count())
+  export const bypass = (orderId: string) => insert(prisma, orderId)
   const storeWith = (pool: Pool, transactionOptions: object) =>
     postgresStore(pool, { table, orm: new PrismaClient({ adapter: new PrismaPg(pool), transactionOptions }) })
   export const serializable = async (pool: Pool) => storeWith(pool, { isolationLevel: 'Serializable' })
@@ -72,6 +75,7 @@ const prisma8 = `
   ${sharedExports('tx.orm', 'tx.orm.public.Invoice.create({ orderId, cents: 1 })', 'transaction')}
   const db = postgres({ contract, pg: pool, verifyContractSignature: false })
   export const outside = () => db.orm.public.Invoice.first()
+  export const bypass = (orderId: string) => db.orm.public.Invoice.create({ orderId, cents: 1 })
   export const serializable = async (pool: Pool) => postgresStore(pool, {
     table,
     orm: (pg) => postgres({
@@ -85,17 +89,28 @@ const prisma8 = `
 
 const typeorm = `
   import type { Pool } from 'pg'
-  import { Column, DataSource, Entity, PrimaryColumn } from 'typeorm'
+  import { Column, DataSource, Entity, JoinColumn, ManyToOne, PrimaryColumn } from 'typeorm'
+  @Entity('Order')
+  class Order {
+    @PrimaryColumn('text') id!: string
+    @Column() customer!: string
+    @Column() cents!: number
+  }
   @Entity('Invoice')
   class Invoice {
     @PrimaryColumn('text') orderId!: string
     @Column() cents!: number
+    @ManyToOne(() => Order, { lazy: true, createForeignKeyConstraints: false })
+    @JoinColumn({ name: 'orderId' })
+    order!: Promise<Order>
   }
-  const options = { type: 'postgres' as const, url: process.env.DATABASE_URL, entities: [Invoice] }
+  const options = { type: 'postgres' as const, url: process.env.DATABASE_URL, entities: [Invoice, Order] }
   export const dataSource = new DataSource(options)
   ${block(ormsPage, 'PostgresDriver')}
   ${sharedExports('tx.insert', 'tx.getRepository(Invoice).save({ orderId, cents: 1 })', 'transaction')}
   export const outside = () => dataSource.manager.count(Invoice)
+  export const bypass = (orderId: string) => insert(dataSource.manager, orderId)
+  export const find = (tx: Tx, orderId: string) => tx.findOneByOrFail(Invoice, { orderId })
   export async function serializable(pool: Pool) {
     const orm = await new DataSource({ ...options, isolationLevel: 'SERIALIZABLE' }).initialize()
     await (orm.driver as PostgresDriver).master.end()
@@ -116,7 +131,8 @@ export interface OrmModules {
   readonly prisma8: OrmModule & { prepared(tx: unknown, column: string): Promise<void> }
   readonly typeorm: OrmModule & {
     readonly uninitialized: DatabaseStore<unknown>
-    readonly dataSource: { synchronize(): Promise<void> }
+    readonly dataSource: { readonly subscribers: object[]; synchronize(): Promise<void> }
+    find(tx: unknown, orderId: string): Promise<{ readonly order: Promise<unknown> }>
   }
   httpError(error: unknown): { status: number } | undefined
 }
