@@ -11,6 +11,7 @@ import type { ConsumeBatchOptions, ConsumeOptions } from './group-options.ts'
 import { type ConsumerHome, ConsumerLifecycle } from './lifecycle.ts'
 import { MarkedAttempt, type Marking } from './marked-attempt.ts'
 import { RetryingStore } from './marks/retrying-store.ts'
+import { UnsentRecords } from './marks/unsent-records.ts'
 import { GivenManualMessage, GivenMessage, type Message, type Settle } from './message.ts'
 import { traceAttempt } from './process-span.ts'
 
@@ -65,6 +66,7 @@ export class HandlerRunner<Value> {
       ready: () => this.#pump(),
       notCommitted: (lease, thrown) => this.#attempts.tell([lease], thrown),
       timedOut: (leases, error) => this.#attempts.tell(leases, error),
+      cleanUp: () => this.#marking?.unsent.close(),
     })
     const { core } = this.#lifecycle
     const { host, tracing } = home.client.environment
@@ -85,7 +87,10 @@ export class HandlerRunner<Value> {
       const store = new RetryingStore(options.store, client.environment, group)
       const idempotencyKey = options.idempotencyKey ?? undefined
       const attempts = this.#attempts
-      this.#marking = { client, core, attempts, group, store, idempotencyKey, handler }
+      const unsent = new UnsentRecords(client, core, store, group)
+      this.#marking = { client, core, attempts, group, store, unsent, idempotencyKey, handler }
+      // Both promises reject only when the consumer ends.
+      this.#lifecycle.started.then(() => inContext(() => unsent.run())).catch(() => {})
     }
     this.#lifecycle.whenAborted(options.signal, () => core.close())
   }

@@ -5,6 +5,7 @@ import { endingSignal } from '../common/options.ts'
 import type { ClientCore } from '../core/client-core.ts'
 import type { ConsumerCore } from '../core/group/consumer-core.ts'
 import type { ConsumerListener, ConsumerSettings } from '../core/group/consumer-settings.ts'
+import { unlessAborted } from '../stores/caller.ts'
 import { GivenMessage } from './message.ts'
 
 export interface ConsumerHome {
@@ -16,6 +17,8 @@ export interface LifecycleListener
   extends Pick<ConsumerListener, 'ready' | 'timedOut' | 'notCommitted'> {
   /** Called when the consumer will deliver no more messages. It may be called more than once. */
   closing?(error?: QuorateError): void
+  /** Called once, when the consumer has ended. `close` waits for the result, which must not reject. */
+  cleanUp?(): Promise<void> | undefined
 }
 
 export class ConsumerLifecycle {
@@ -31,6 +34,7 @@ export class ConsumerLifecycle {
    */
   readonly ended: Promise<QuorateError | undefined>
   readonly #refuseStart: (reason: unknown) => void
+  #cleaning: Promise<void> | undefined
 
   constructor(
     { client, lifecycles }: ConsumerHome,
@@ -59,6 +63,7 @@ export class ConsumerLifecycle {
       draining: () => listener.closing?.(),
       ended: (error) => {
         lifecycles.delete(this)
+        this.#cleaning = listener.cleanUp?.()
         started.reject(error ?? new QuorateError('QUORATE_CLOSED', 'consumer'))
         ended.resolve(error)
         listener.closing?.(error)
@@ -86,6 +91,8 @@ export class ConsumerLifecycle {
     this.core.close()
     this.whenAborted(signal, () => this.core.destroy())
     await this.ended
+    const cleaning = this.#cleaning
+    if (cleaning !== undefined) await unlessAborted(signal, () => cleaning).catch(() => {})
   }
 }
 

@@ -2,6 +2,7 @@
 // store. The same transaction saves a mark, which records the message as handled and holds the records that the
 // handler passed to `send`. After COMMIT, those records go to the cluster with the acknowledgement. If an
 // earlier attempt already saved the mark, the handler is skipped, and the records in that mark are sent.
+// marks/unsent-records.ts sends them if the message is never acknowledged.
 import { QuorateError, type Verdict } from '@quorate/protocol'
 import { cancellingDueMs } from '@quorate/protocol/private'
 import { abortable } from '../common/abort.ts'
@@ -24,6 +25,7 @@ import {
   sendsOf,
 } from './marks/mark.ts'
 import type { Asking, RetryingStore } from './marks/retrying-store.ts'
+import type { UnsentRecords } from './marks/unsent-records.ts'
 import { GivenMessage, type Message } from './message.ts'
 
 /** The dependencies that every `MarkedAttempt` of one consumer shares. */
@@ -33,6 +35,7 @@ export interface Marking<Value> {
   readonly attempts: AttemptSteps<Value>
   readonly group: string
   readonly store: RetryingStore
+  readonly unsent: UnsentRecords
   readonly idempotencyKey: ((value: Value, message: Message<Value>) => string) | undefined
   readonly handler: (message: Message<Value>, tx: unknown) => unknown
   /** Whether the consumer has warned that `idempotencyKey` makes it skip ticks. */
@@ -49,6 +52,8 @@ export class MarkedAttempt<Value> {
   #call: Promise<unknown> | undefined
   /** The records of the most recent handler call, if their check has not succeeded. */
   #unchecked: readonly TransactionRecord[] | undefined
+  /** The note for the records of the most recent handler call, if it sent any. */
+  #note: { readonly key: string; readonly markKey: string } | undefined
 
   constructor(marking: Marking<Value>, lease: Lease) {
     const { group, idempotencyKey } = marking
@@ -68,12 +73,12 @@ export class MarkedAttempt<Value> {
     const lease = this.#lease
     const marks: Marks = {
       find: (key) => this.#find(key),
-      findOrMake: (key, maker) => this.#once(key, (tx) => this.#work(tx, maker)),
+      findOrMake: (key, maker) => this.#once(key, (tx) => this.#work(tx, key, maker)),
       findOrAlias: (key, maker) => this.#once(key, async () => encodeMark({ ...maker, sends: [] })),
     }
     try {
       const found = await findMark(marks, this.#names)
-      if ('mark' in found) core.settle(lease, { kind: 'ack', records: sendsOf(found.mark) })
+      if ('mark' in found) this.#acknowledge(found.mark)
       else if (found.isSameValue) {
         if (this.#names.isTick) this.#warnOfSkippedTick(found.earlierId)
         core.settle(lease, { kind: 'ack', records: [] })
@@ -82,6 +87,7 @@ export class MarkedAttempt<Value> {
         attempts.bury(lease, new QuorateError('QUORATE_IDEMPOTENCY_MISMATCH', detail))
       }
     } catch (error) {
+      if (this.#note !== undefined) this.#marking.unsent.searchSoon()
       // Wait for the handler even though its transaction has ended, so that the next message with this key
       // does not start while the handler is still running.
       await this.#call?.catch(() => {})
@@ -129,32 +135,45 @@ export class MarkedAttempt<Value> {
     )
   }
 
-  /** Looks up a mark. A store has no read operation, so this begins a transaction and rolls it back. */
-  async #find(key: string): Promise<StoredMark | undefined> {
-    let isMissing = false
-    try {
-      return await this.#once(key, async () => {
-        isMissing = true
-        throw new Error('only looked for')
-      })
-    } catch (error) {
-      if (isMissing) return undefined
-      throw error
+  /** Acknowledges the message together with the records of its mark, and then deletes their note. */
+  #acknowledge(mark: StoredMark): void {
+    const { core, unsent } = this.#marking
+    const lease = this.#lease
+    const verdict = { kind: 'ack', records: sendsOf(mark) } as const
+    if (verdict.records.length === 0) {
+      core.settle(lease, verdict)
+      return
     }
+    const noteKey = unsent.keyOf(lease, mark, mark.key)
+    const done = (isCommitted: boolean): void =>
+      isCommitted ? unsent.remove(noteKey) : unsent.searchSoon()
+    if (!core.settle(lease, verdict, done)) done(false)
+  }
+
+  async #find(key: string): Promise<StoredMark | undefined> {
+    const done = await this.#marking.store.find(this.#asking(key))
+    return done && { ...decodeMark(done.result), key, signature: done.signature }
   }
 
   async #once(key: string, work: Asking['work']): Promise<StoredMark> {
-    const { core, store } = this.#marking
-    const { id, signal } = this.#message
-    const { signature } = this.#names
-    const waits = (error?: string): void => core.waitForStore(this.#lease.work!, error)
-    const done = await store.once({ key, signature, id, signal, work, waits })
-    return { ...decodeMark(done.result), signature: done.signature }
+    const { store, unsent } = this.#marking
+    const noteKey: Asking['noteKey'] = (table) =>
+      this.#note?.markKey === key && unsent.uses(table) ? this.#note.key : undefined
+    const done = await store.once({ ...this.#asking(key), work, noteKey })
+    return { ...decodeMark(done.result), key, signature: done.signature }
   }
 
-  async #work(tx: unknown, maker: Maker): Promise<string> {
-    const { core, attempts } = this.#marking
+  #asking(key: string): Omit<Asking, 'work'> {
+    const { id, signal } = this.#message
+    const waits = (error?: string): void =>
+      this.#marking.core.waitForStore(this.#lease.work!, error)
+    return { key, signature: this.#names.signature, id, signal, waits }
+  }
+
+  async #work(tx: unknown, markKey: string, maker: Maker): Promise<string> {
+    const { core, attempts, unsent } = this.#marking
     const lease = this.#lease
+    this.#note = undefined
     core.proceed(lease.work!)
     if (this.#call !== undefined) {
       // If the store reruns the handler after a rollback, create a fresh message. The previous run may have
@@ -172,6 +191,10 @@ export class MarkedAttempt<Value> {
     // The due times come from `#checked`, which is skipped after the lease is lost. A mark cannot be saved without
     // them.
     else if (sends.some(isDelayed)) throw new QuorateError('QUORATE_LEASE_LOST', lease.id)
+    if (sends.length > 0) {
+      this.#note = { key: unsent.keyOf(lease, maker, markKey), markKey }
+      unsent.add(this.#note.key)
+    }
     return encodeMark({ ...maker, sends })
   }
 

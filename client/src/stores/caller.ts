@@ -7,12 +7,18 @@ import { abortable } from '../common/abort.ts'
 import { warn } from '../common/warning.io.ts'
 import type { CoreEnvironment } from '../core/base/environment.ts'
 import { nodeHost, nodeRandom } from '../host/host.io.ts'
+import type { NoteTable } from './notes.ts'
 
 export interface StoreCaller extends Pick<CoreEnvironment, 'host' | 'random' | 'warn'> {
   /** Aborting this signal rolls the transaction back, unless COMMIT has already been sent. */
   readonly signal?: AbortSignal | undefined
   /** Aborts when a simulated process crashes. Invariant: `signal` is then aborted too. */
   readonly death?: AbortSignal | undefined
+  /**
+   * Called after the work, and returns the key of a note to commit with it. It is part of the caller, so that it also
+   * reaches a built-in store that a custom one wraps.
+   */
+  readonly noteKey?: ((table: NoteTable) => string | undefined) | undefined
 }
 
 const real: StoreCaller = { host: nodeHost(), random: nodeRandom(), warn }

@@ -2,6 +2,7 @@
 // any key that the process was working on is unlocked immediately.
 import { type Decision, QuorateError } from '@quorate/protocol'
 import { type StoreCaller, unlessAborted } from './caller.ts'
+import type { NoteRange, NoteTable } from './notes.ts'
 import { publicStore } from './public-store.ts'
 import { type CalledStore, keptText } from './sql-store.ts'
 import type { DatabaseStore, Lease, StoreEntry, StoreResult } from './store.ts'
@@ -21,7 +22,7 @@ export function memoryStore(): DatabaseStore<Lease> {
   return publicStore(new MemoryStore())
 }
 
-class MemoryStore implements CalledStore<Lease> {
+class MemoryStore implements CalledStore<Lease>, NoteTable {
   readonly size = Number.POSITIVE_INFINITY
   readonly rollsBack = false
   readonly #rows = new Map<string, StoreRow>()
@@ -29,6 +30,7 @@ class MemoryStore implements CalledStore<Lease> {
   readonly #running = new Map<string, Turns>()
   /** The `fenceKey` of each running transaction. */
   readonly #fenceKeys = new Set<string>()
+  readonly #notes = new Set<string>()
   #token = 0
   #id: string | undefined
 
@@ -69,7 +71,12 @@ class MemoryStore implements CalledStore<Lease> {
   }
 
   async forget(keys: readonly string[]): Promise<void> {
-    for (const key of keys) this.#rows.delete(key)
+    for (const key of keys) if (!this.#notes.delete(key)) this.#rows.delete(key)
+  }
+
+  async notes({ after, before, limit }: NoteRange): Promise<readonly string[]> {
+    const keys = [...this.#notes].filter((key) => key > after && key < before)
+    return keys.sort().slice(0, limit)
   }
 
   async #run(
@@ -92,6 +99,8 @@ class MemoryStore implements CalledStore<Lease> {
     if (steps.beforeCommit !== undefined) await steps.beforeCommit()
     this.#rows.set(key, row)
     if (steps.fenceKey !== undefined) this.#rows.set(steps.fenceKey, committedFence)
+    const noteKey = steps.noteKey?.()
+    if (noteKey !== undefined) this.#notes.add(noteKey)
     return keptResult(key, row, true)
   }
 }

@@ -3,6 +3,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { checkFunction, invalid, shown, text, wholeNumber } from '../common/arguments.ts'
 import { forProcess, inTime, type StoreCaller, unlessAborted } from './caller.ts'
+import type { NoteTable } from './notes.ts'
 import { type CalledStore, keptText, repeating } from './sql-store.ts'
 import type { DatabaseStore, Store, StoreEntry, StoreResult } from './store.ts'
 import { DatabaseChanged } from './store-errors.ts'
@@ -13,6 +14,8 @@ const ownStores = new WeakMap<object, CalledStore<unknown>>()
 /** The `decide` methods of the stores that undo nothing. A spread copy of such a store has the same method. */
 const withoutRollback = new WeakSet<object>()
 const ownOnces = new WeakMap<object, CalledOnce<unknown>>()
+/** The tables of the built-in database stores, by their `once` methods. */
+const noteTables = new WeakMap<object, NoteTable>()
 
 /** The `once` method of any store, extended with a caller that supplies the clock and the abort signal. */
 export type CalledOnce<Tx> = (
@@ -36,7 +39,7 @@ export function publicOnce<Tx>(called: CalledOnce<Tx>): Store<Tx> {
   return { once }
 }
 
-export function publicStore<Tx>(store: CalledStore<Tx>): DatabaseStore<Tx> {
+export function publicStore<Tx>(store: CalledStore<Tx> & NoteTable): DatabaseStore<Tx> {
   const shownStore: DatabaseStore<Tx> = {
     ...publicOnce<Tx>(async (entry, steps, caller) => {
       store.refuseNested()
@@ -46,14 +49,16 @@ export function publicStore<Tx>(store: CalledStore<Tx>): DatabaseStore<Tx> {
         error instanceof DatabaseChanged
           ? !entry.key.startsWith(halfKeyPrefix)
           : store.repeats(error)
+      const noteKey = (): string | undefined => caller.noteKey?.(store)
       return repeating({ repeats }, caller, (alone) =>
-        store.attempt(entry, { ...steps, alone }, caller),
+        store.attempt(entry, { ...steps, alone, noteKey }, caller),
       )
     }),
     databaseId: () => forProcess((caller) => store.databaseId(caller)),
     decide: (key) => forProcess(async (caller) => store.decide(checkedKey(key), caller)),
   }
   ownStores.set(shownStore, store)
+  noteTables.set(shownStore.once, store)
   if (!store.rollsBack) withoutRollback.add(shownStore.decide)
   return shownStore
 }
@@ -61,6 +66,10 @@ export function publicStore<Tx>(store: CalledStore<Tx>): DatabaseStore<Tx> {
 /** Whether `store` is one of the library's own database stores. Only those support `OnceSteps.fenceKey`. */
 export function isBuiltIn(store: object): boolean {
   return ownStores.has(store)
+}
+
+export function noteTableOf({ once }: Store<unknown>): NoteTable | undefined {
+  return noteTables.get(once)
 }
 
 /** Whether `store` undoes work that fails. A custom store is taken to do so if it is a `DatabaseStore`. */

@@ -5,6 +5,7 @@ import type { Decision } from '@quorate/protocol'
 import { pause } from '../common/abort.ts'
 import { invalid, shown } from '../common/arguments.ts'
 import { type StoreCaller, settlesWithin } from './caller.ts'
+import type { NoteRange, NoteTable } from './notes.ts'
 import type { StoreEntry, StoreResult } from './store.ts'
 import { DatabaseChanged, isConflict, noTurn } from './store-errors.ts'
 import { storeLimits } from './store-limits.ts'
@@ -66,7 +67,7 @@ interface Working {
 const working = new AsyncLocalStorage<readonly Working[]>()
 const ofPools = new WeakMap<object, { readonly turns: Turns; readonly way: RightOfWay }>()
 
-export class SqlStore<Tx> implements CalledStore<Tx> {
+export class SqlStore<Tx> implements CalledStore<Tx>, NoteTable {
   readonly rollsBack: boolean = true
   readonly #table: StoreTable<Tx>
   /**
@@ -161,6 +162,10 @@ export class SqlStore<Tx> implements CalledStore<Tx> {
 
   forget(keys: readonly string[], caller: StoreCaller): Promise<void> {
     return this.#ahead(caller, () => this.#table.remove(keys, caller))
+  }
+
+  notes(range: NoteRange, caller: StoreCaller): Promise<readonly string[]> {
+    return this.#ahead(caller, () => this.#table.notes(range, caller))
   }
 
   readonly #noteChange = (error: unknown): never => {

@@ -108,6 +108,13 @@ export const storeLimits = {
    * in case it belongs to a clone of the database. These checks take about 15 s.
    */
   formerIdChecks: 4,
+  /** The shortest and the longest pause between two searches of a consumer for the notes of unsent records. */
+  notesSoonMs: 1_000,
+  notesEveryMs: 60_000,
+  /** The number of notes that a consumer reads at once. */
+  notesPerPage: 100,
+  /** How long closing a consumer waits for the deletion of its notes. The next consumer deletes those that remain. */
+  notesCloseMs: 1_000,
   /** The pause before a producer retries reading the database id or deleting rows. */
   againMs: 1_000,
 } as const

@@ -13,6 +13,7 @@ import { invalid, isGiven, shown } from '../common/arguments.ts'
 import { type Duration, durationMs } from '../common/duration.ts'
 import { checkOptions } from '../common/options.ts'
 import type { StoreCaller } from './caller.ts'
+import type { NoteRange } from './notes.ts'
 import type { StoreEntry, StoreOptions, StoreResult } from './store.ts'
 import { DatabaseChanged, LastingFault, textOf } from './store-errors.ts'
 import { storeLimits } from './store-limits.ts'
@@ -45,6 +46,8 @@ export interface OnceSteps<Tx> {
    */
   readonly fenceKey?: string | undefined
   work(tx: Tx): Promise<string>
+  /** Called when the work has succeeded. If it returns a key, the transaction also writes a note with that key. */
+  readonly noteKey?: (() => string | undefined) | undefined
   /** Runs after the work has ended, just before COMMIT. */
   readonly beforeCommit?: (() => Promise<void>) | undefined
 }
@@ -68,6 +71,7 @@ export interface StoreTable<Tx> {
     databaseId?: string,
   ): Promise<Pick<StoreRow, 'result'> | undefined>
   remove(keys: readonly string[], caller: StoreCaller): Promise<void>
+  notes(range: NoteRange, caller: StoreCaller): Promise<readonly string[]>
 }
 
 export function keptResult(

@@ -11,6 +11,7 @@ import { identityOf, isOfPartition, tickIdentity } from '@quorate/protocol/priva
 import { invalid, shown } from '../../common/arguments.ts'
 import type { Lease } from '../../core/group/lease.ts'
 import { isDelayed, type TransactionRecord } from '../../core/transact/shares.ts'
+import { markKeyPrefix } from '../../stores/table.ts'
 
 /** Identifies the message whose handler created a mark. */
 export interface Maker {
@@ -71,7 +72,7 @@ export function markNames(group: string, lease: Lease, key: string | undefined):
   const timestampMs = Math.max(0, original.record.timestampMs)
   const record = hashOf(JSON.stringify([markScope, id, timestampMs, signature]))
   const resets = resetsOf(lease.taken)
-  const prefix = `quorate/mark/${group}`
+  const prefix = `${markKeyPrefix}${group}`
   const identity = identityOf(lease.topic, lease.taken)
   const isTick = identity === tickIdentity
   const aliasKey = (name: string): string => {
@@ -141,7 +142,7 @@ function termsOf(ttlMs?: number, dueMs?: number, timer?: string): TransactionRec
 }
 
 /** Returns the first 132 bits of the SHA-256 hash. */
-function hashOf(content: string | Uint8Array): string {
+export function hashOf(content: string | Uint8Array): string {
   return createHash('sha256').update(content).digest('base64url').slice(0, 22)
 }
 
@@ -154,6 +155,7 @@ function bytesOf(base64: string | null): Uint8Array | null {
 }
 
 export interface StoredMark extends Mark {
+  readonly key: string
   readonly signature: string
 }
 
@@ -166,7 +168,7 @@ export interface Marks {
 }
 
 type Finding =
-  | { readonly mark: Mark }
+  | { readonly mark: StoredMark }
   /** The id of an earlier message that had the same idempotency key, and whether it also had the same value. */
   | { readonly earlierId: string; readonly isSameValue: boolean }
 

@@ -6,13 +6,14 @@ import { pause } from '../../common/abort.ts'
 import type { CoreEnvironment } from '../../core/base/environment.ts'
 import { groupLimits } from '../../core/group/group-limits.ts'
 import { processCaller, type StoreCaller, withStoreCaller } from '../../stores/caller.ts'
-import { type CalledOnce, calledOnce } from '../../stores/public-store.ts'
+import type { NoteTable } from '../../stores/notes.ts'
+import { type CalledOnce, calledOnce, noteTableOf } from '../../stores/public-store.ts'
 import type { Store, StoreEntry, StoreResult } from '../../stores/store.ts'
 import { isConflict, LastingFault } from '../../stores/store-errors.ts'
 
 type Done = Extract<StoreResult, { state: 'done' }>
 
-export interface Asking extends Omit<StoreEntry, 'waitMs'> {
+export interface Asking extends Omit<StoreEntry, 'waitMs'>, Pick<StoreCaller, 'noteKey'> {
   /** The id of the message. */
   readonly id: string
   readonly signal: AbortSignal
@@ -25,6 +26,7 @@ export interface Asking extends Omit<StoreEntry, 'waitMs'> {
 }
 
 export class RetryingStore {
+  readonly noteTable: NoteTable | undefined
   readonly #once: CalledOnce<unknown>
   readonly #environment: CoreEnvironment
   readonly #group: string
@@ -33,6 +35,7 @@ export class RetryingStore {
 
   constructor(store: Store<unknown>, environment: CoreEnvironment, group: string) {
     this.#once = calledOnce('consume', store)
+    this.noteTable = noteTableOf(store)
     this.#environment = environment
     this.#group = group
   }
@@ -50,7 +53,7 @@ export class RetryingStore {
     const { host, random, warn } = this.#environment
     const { death } = this.#process
     const signal = death ? AbortSignal.any([asking.signal, death]) : asking.signal
-    const caller: StoreCaller = { host, random, warn, signal, death }
+    const caller: StoreCaller = { host, random, warn, signal, death, noteKey: asking.noteKey }
     const sinceMs = host.monotonicMs()
     asking.waits()
     for (let pauseMs = 10; ; pauseMs = Math.min(2 * pauseMs, groupLimits.storeWaitMs)) {
@@ -62,6 +65,21 @@ export class RetryingStore {
       }
       asking.waits(answer instanceof QuorateError ? (answer.detail ?? answer.message) : undefined)
       await pause(caller, pauseMs)
+    }
+  }
+
+  /** Looks up a key. A store has no read operation, so this begins a transaction and rolls it back. */
+  async find(asking: Omit<Asking, 'work'>): Promise<Done | undefined> {
+    let isMissing = false
+    const work = async (): Promise<never> => {
+      isMissing = true
+      throw new Error('only looked for')
+    }
+    try {
+      return await this.once({ ...asking, work })
+    } catch (error) {
+      if (isMissing) return undefined
+      throw error
     }
   }
 

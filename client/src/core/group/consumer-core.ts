@@ -1,7 +1,7 @@
 // The callback-based core of one consumer. It decides when a handler may start and how many records
 // to request, and implements pausing and closing. consumer.ts and message-stream.ts decode the
 // values and run the handlers, by calling `start`, `settle` and `finish`.
-import type { QuorateError } from '@quorate/protocol'
+import type { JoinedTopic, QuorateError } from '@quorate/protocol'
 import { Alarm } from '../base/alarm.ts'
 import { AckCommits } from './commits.ts'
 import type { ConsumerListener, ConsumerSettings } from './consumer-settings.ts'
@@ -86,6 +86,10 @@ export class ConsumerCore {
     this.#end = settings.untilEnd
       ? new EndWatch(parts, settings.group, this.#membership, wake)
       : undefined
+  }
+
+  get joinedTopics(): JoinedTopic[] {
+    return this.#membership.joinedTopics
   }
 
   get running(): Iterable<Work> & { readonly size: number } {

@@ -62,8 +62,12 @@ export class GroupMembership {
     })
   }
 
+  get joinedTopics(): JoinedTopic[] {
+    return [...this.#subscriptions.values()].map(({ joined }) => joined)
+  }
+
   get topics(): string[] {
-    return [...this.#subscriptions.values()].map(({ joined }) => joined.topic)
+    return this.joinedTopics.map(({ topic }) => topic)
   }
 
   /** What a member adds to its session request, so that nodes know which settings it uses. */

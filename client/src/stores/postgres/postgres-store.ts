@@ -5,6 +5,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { invalid, isGiven, shown } from '../../common/arguments.ts'
 import { type StoreCaller, unlessAborted } from '../caller.ts'
+import type { NoteRange } from '../notes.ts'
 import { publicStore } from '../public-store.ts'
 import { SqlStore } from '../sql-store.ts'
 import type { DatabaseStore, StoreEntry, StoreOptions, StoreResult } from '../store.ts'
@@ -192,6 +193,16 @@ class PostgresTable implements StoreTable<unknown> {
     await this.#connected(caller, (connected) => this.#delete(connected, '$1::text[]', [keys]))
   }
 
+  notes({ after, before, limit }: NoteRange, caller: StoreCaller): Promise<string[]> {
+    return this.#connected(caller, async ({ connection, table }) => {
+      // In a serializable transaction, this read would conflict with the inserts of other transactions.
+      await connection.begin(storeLimits.decideLockMs, 'read committed')
+      const sql = `select key from ${table} where key > $1 and key < $2 order by key limit ${limit}`
+      const { rows } = await connection.query<{ key: string }>(sql, [after, before])
+      return rows.map(({ key }) => key)
+    })
+  }
+
   #connected<Result>(
     caller: StoreCaller,
     run: (connected: Connected) => Promise<Result>,
@@ -228,7 +239,13 @@ class PostgresTable implements StoreTable<unknown> {
     try {
       result = await this.#work(connection, entry.key, steps, ending)
       if (result !== '' || keepMs !== null || steps.fenceKey !== undefined) {
-        const row = { ...entry, result, keepMs, fenceKey: steps.fenceKey }
+        const row = {
+          ...entry,
+          result,
+          keepMs,
+          fenceKey: steps.fenceKey,
+          noteKey: steps.noteKey?.(),
+        }
         writer = await keepResult(connection, table, row, claimed.session)
       }
       connection.throwIfLost()
@@ -398,6 +415,7 @@ interface KeptRow
   extends Pick<StoreEntry, 'key' | 'signature'>,
     Pick<OnceSteps<unknown>, 'fenceKey'> {
   readonly result: string
+  readonly noteKey: string | undefined
   /** How long to keep the row from now, or null if it does not expire. */
   readonly keepMs: number | null
 }
@@ -406,16 +424,18 @@ interface KeptRow
  * Writes the result of the work into its row, in the work's transaction. The work may have switched to a role
  * without rights on the store's table, for example for row-level security. The row is therefore written as
  * the role that began the transaction, and the work's role is then restored for the deferred triggers that
- * run at COMMIT. The same statement inserts the row of `fenceKey`, if there is one. Returns the id of the
- * transaction or savepoint that has written the rows.
+ * run at COMMIT. The same statement inserts the rows of `fenceKey` and `noteKey`, if there are any. Returns the id of
+ * the transaction or savepoint that has written the rows.
  */
 async function keepResult(
   connection: PostgresConnection,
   table: string,
-  { key, signature, result, keepMs, fenceKey }: KeptRow,
+  { key, signature, result, keepMs, fenceKey, noteKey }: KeptRow,
   { user, role }: SessionState,
 ): Promise<string> {
   const fence = fenceKey === undefined ? '' : `, (${literal(fenceKey)}, '', '', now(), null)`
+  const expiry = `clock_timestamp() + ${keepMs}::float8 * interval '1 millisecond'`
+  const note = noteKey === undefined ? '' : `, (${literal(noteKey)}, '', '', now(), ${expiry})`
   // Use an upsert. An UPDATE would take a predicate lock on the index, so serializable transactions with
   // other keys would conflict.
   const statements = `
@@ -423,8 +443,7 @@ async function keepResult(
       set_config('quorate.work_role', current_setting('role'), true),
       ${become(literal(user), literal(role))};
     insert into ${table} (${columns})
-      values (${[key, signature, result].map(literal).join(', ')}, now(),
-        clock_timestamp() + ${keepMs}::float8 * interval '1 millisecond')${fence}
+      values (${[key, signature, result].map(literal).join(', ')}, now(), ${expiry})${fence}${note}
       on conflict (key) do update set result = excluded.result, expires_at = excluded.expires_at
       returning xmin::text as writer;
     select ${become(`current_setting('quorate.work_user')`, `current_setting('quorate.work_role')`)}`

@@ -1,5 +1,5 @@
-// Deletes, in batches, the rows of transactions that the broker will no longer ask about. A
-// leftover row is harmless, so a failure here never fails a call.
+// Deletes, in batches, the rows of transactions that the broker will no longer ask about, and the notes of
+// acknowledged messages. A leftover row is harmless, so a failure here never fails a call.
 
 import { pause } from '../../common/abort.ts'
 import type { StoreCaller } from '../caller.ts'
@@ -22,7 +22,7 @@ export class SpentRows {
 
   add(key: string): void {
     if (this.#keys.length < storeLimits.forgottenRows) this.#keys.push(key)
-    // `#gather` rejects only when the producer ends.
+    // `#gather` rejects only when the caller's signal aborts.
     if (!this.#isGathering) this.#gather().catch(() => {})
   }
 

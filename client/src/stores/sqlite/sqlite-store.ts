@@ -5,6 +5,7 @@
 import { statSync } from 'node:fs'
 import { invalid, shown } from '../../common/arguments.ts'
 import type { StoreCaller } from '../caller.ts'
+import type { NoteRange } from '../notes.ts'
 import { publicStore } from '../public-store.ts'
 import { SqlStore } from '../sql-store.ts'
 import type { DatabaseStore, StoreEntry, StoreOptions, StoreResult } from '../store.ts'
@@ -119,6 +120,11 @@ class SqliteTable implements StoreTable<DriverDatabase> {
       const result = await lendDatabase(this.#connection.database, caller.signal, steps.work)
       this.#insert(key, { signature, result }, caller, this.#expiry.keepMsOf(key))
       if (steps.fenceKey !== undefined) this.#insert(steps.fenceKey, committedFence, caller)
+      const noteKey = steps.noteKey?.()
+      if (noteKey !== undefined) {
+        this.#delete(noteKey)
+        this.#insert(noteKey, { signature: '', result: '' }, caller, this.#expiry.keepMsOf(key))
+      }
       await steps.beforeCommit?.()
       return keptResult(key, { signature, result }, true)
     })
@@ -138,6 +144,16 @@ class SqliteTable implements StoreTable<DriverDatabase> {
       keys.map((key) => this.#delete(key)),
     )
     if (removed === undefined) throw locked()
+  }
+
+  async notes({ after, before, limit }: NoteRange, caller: StoreCaller): Promise<string[]> {
+    const sql = `select json_group_array(key) from
+      (select key from "${this.#name}" where key > ? and key < ? order by key limit ${limit})`
+    const keys = await this.#transaction(caller, storeLimits.decideLockMs, () =>
+      this.#connection.get<[string]>(sql, after, before),
+    )
+    if (keys === undefined) throw locked()
+    return (JSON.parse(keys[0]) as string[]).sort()
   }
 
   async #transaction<Result>(

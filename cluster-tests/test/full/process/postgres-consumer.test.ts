@@ -45,6 +45,7 @@ describe('a consumer with postgresStore', needs('postgres'), () => {
         await work(tx, message)
       })
       onTestFinished(() => consumer.close())
+      return consumer
     }
     const expectOnce = async () => {
       let sent: number[] = []
@@ -59,7 +60,7 @@ describe('a consumer with postgresStore', needs('postgres'), () => {
       expect(await column(`select id from ${group} order by 1`)).toEqual(ids)
       expect(sent.sort((one, other) => one - other)).toEqual(ids)
     }
-    return { consume, errors, expectOnce }
+    return { group, input, consume, errors, expectOnce }
   }
 
   test('two consumers on a pool of 10 whose handlers take a second connection', async () => {
@@ -118,6 +119,29 @@ describe('a consumer with postgresStore', needs('postgres'), () => {
     await pool.query('grant all on all tables in schema public to clerk')
     await expectOnce()
     expect(errors).toEqual([])
+  })
+
+  test('a reset during COMMIT loses no record, and the mark is kept for 40 days', async () => {
+    const { group, input, consume, expectOnce } = await sceneOf(1)
+    await pool.query(`create function wait() returns trigger language plpgsql
+        as $$ begin perform pg_advisory_xact_lock(8); return new; end $$;
+      create constraint trigger wait after insert on ${group} initially deferred
+        for each row execute function wait()`)
+    const locker = await pool.connect()
+    onTestFinished(() => locker.release(true))
+    await locker.query('select pg_advisory_lock(8)')
+    const consumer = await consume(server.pool(), () => {})
+    const isBlocked = async () =>
+      (await column('select 1 from pg_locks where not granted')).length > 0
+    await cluster.waitUntil('COMMIT waits', isBlocked)
+    await client.admin.resetGroup(group, input, { to: 'latest' })
+    await locker.query('select pg_advisory_unlock(8)')
+    await expectOnce()
+    await consumer.close()
+    const days = await column(`select distinct split_part(key, '/', 2)
+        || ' ' || extract(day from expires_at - created_at)
+      from quorate_once where split_part(key, '/', 3) = '${group}'`)
+    expect(days).toEqual(['mark 40'])
   })
 
   test('a time-out frees the rows of a handler that goes on', async () => {

@@ -9,6 +9,8 @@ import {
   type ConsumeOptions,
   cancelTimer,
   type Message,
+  memoryStore,
+  runOnce,
   type Store,
   sqliteStore,
   topic,
@@ -137,7 +139,9 @@ test('a crash between COMMIT and ack restarts no delay, and only such a mark is 
   expect(dueMs - handledMs).toBeLessThan(3_600_050)
   expect(pending!.headers['q-expires-at']).toBe(String(dueMs + 60_000))
   // Version 0.2.0 reads a mark with `JSON.parse(text).sends.map(…)`, and fails the attempt if that throws.
-  const marks = database.prepare('select result from quorate_once order by key').all()
+  const marks = database
+    .prepare(`select result from quorate_once where key like 'quorate/mark/%' order by key`)
+    .all()
   const isOpen = marks.map(({ result }) => Array.isArray(JSON.parse(String(result)).sends))
   expect(isOpen).toEqual([false, true])
 })
@@ -388,4 +392,127 @@ test('a cancellation survives a crash between COMMIT and ack', async () => {
   await consume()
   await expectDone([1])
   expect(await admin.listDelayed(results)).toEqual([])
+})
+
+type Shop = Awaited<ReturnType<typeof shopOf>>
+
+const notesOf = ({ database }: Shop): unknown[] =>
+  database.prepare(`select key from quorate_once where key like 'quorate/unsent/%'`).all()
+
+/** Leaves one message whose work is committed, and whose process has crashed before the ack. */
+async function crashAfterCommit(shop: Shop, options: object = {}, ttl?: '10s'): Promise<void> {
+  const { cluster, client, consume, afterCommit, rows } = shop
+  await client.producer().send(jobs, { key: 'k1', number: 1 }, ttl ? { ttl } : {})
+  cluster.process('first', async ({ connect }) => {
+    await consume({ ...options, store: afterCommit(never) }, undefined, await connect())
+    await never()
+  })
+  await cluster.until(() => rows().length === 1)
+  await cluster.crash('first')
+  await cluster.advance('35s')
+}
+
+const endings: Record<string, (shop: Shop) => Promise<unknown>> = {
+  expires: (shop) => crashAfterCommit(shop, {}, '10s'),
+  'is skipped': async (shop) => {
+    await crashAfterCommit(shop, byKey)
+    await shop.admin.resetGroup('g', jobs, { to: 'latest' })
+  },
+  'is parked and dropped': async (shop) => {
+    await crashAfterCommit(shop)
+    await shop.admin.parkGroup('g')
+    await shop.admin.dropParked('g', {})
+  },
+  'is deleted as a dead letter': async (shop) => {
+    await crashAfterCommit(shop, oneAttempt)
+    await shop.admin.deleteDeadLetters('g', {})
+  },
+  'is deleted by retention': async (shop) => {
+    await crashAfterCommit(shop)
+    await shop.admin.alterTopic(jobs, { retention: '2s', unsettled: 'expire', force: true })
+    await shop.cluster.advance('30s')
+  },
+}
+
+// Guarantee 53.
+test.each(Object.keys(endings))(
+  'the records of committed work are sent once if its message then %s',
+  async (ending) => {
+    const shop = await shopOf()
+    await endings[ending]!(shop)
+    await Promise.all(range(2).map(() => shop.consume({}, lose)))
+    await shop.cluster.advance('10s')
+    await shop.expectDone([1])
+    expect([notesOf(shop), shop.errors]).toEqual([[], []])
+  },
+)
+
+test.each(['wrapped', 'custom'])(
+  'a reset between COMMIT and ack loses no record, with a %s store',
+  async (kind) => {
+    const { cluster, client, admin, send, sent } = await shopOf()
+    const kept = new Map<string, string>()
+    const custom: Store<unknown> = {
+      once: async ({ key, signature }, work) => {
+        const first = !kept.has(key)
+        if (first) kept.set(key, await work(undefined))
+        return { state: 'done', first, signature, result: kept.get(key)! }
+      },
+    }
+    const inner: Store<unknown> = kind === 'custom' ? custom : memoryStore()
+    const afterCommit = vi.fn().mockImplementationOnce(() => cluster.sleep('2s'))
+    const store: Store<unknown> = {
+      once: (entry, work) => inner.once(entry, work).finally(afterCommit),
+    }
+    await client.consume(jobs, { group: 'g', store }, (message) => message.send(results, 1))
+    await send(1)
+    await cluster.until(() => afterCommit.mock.calls.length > 0)
+    await admin.resetGroup('g', jobs, { to: 'latest' })
+    expect(await sent()).toEqual([])
+    await cluster.advance('5s')
+    expect(await sent()).toMatchObject([{ value: 1 }])
+  },
+)
+
+test('a dead letter keeps its records for the replay, and an acknowledged message sends no more', async () => {
+  const shop = await shopOf()
+  await crashAfterCommit(shop, oneAttempt)
+  const [{ key }] = notesOf(shop) as [{ key: string }]
+  const consumer = await shop.consume(oneAttempt)
+  await shop.cluster.advance('10s')
+  expect(await shop.sent()).toEqual([])
+  await shop.admin.replayDeadLetters('g')
+  await shop.send(2)
+  await shop.cluster.until(() => shop.rows().length === 2)
+  await shop.expectDone([1, 2])
+  await consumer.close()
+  expect(notesOf(shop)).toEqual([])
+  // A crash after the ack leaves the note behind.
+  shop.database.prepare(`insert into quorate_once values (?, '', '', 0, null)`).run(key)
+  await shop.consume()
+  await shop.cluster.advance('3s')
+  await shop.expectDone([1, 2])
+  expect(notesOf(shop)).toEqual([])
+})
+
+test('a dead letter that is replayed on its last day repeats no work, although results of runOnce expire', async () => {
+  const shop = await shopOf()
+  const { cluster, admin, store } = shop
+  const work = vi.fn()
+  const call = () => runOnce(store, { operation: 'look', caller: null, input: 1 }, work)
+  const inSimulation = async (name: string) => {
+    const calls = work.mock.calls.length
+    cluster.process(name, call)
+    await cluster.until(() => work.mock.calls.length > calls)
+  }
+  await inSimulation('before')
+  await crashAfterCommit(shop, oneAttempt)
+  await cluster.fastForward('29d')
+  // The store deletes expired rows once a minute.
+  await cluster.advance('1m')
+  await inSimulation('after')
+  await shop.consume(oneAttempt)
+  expect(await admin.replayDeadLetters('g')).toEqual({ count: 1 })
+  await cluster.advance('3s')
+  await shop.expectDone([1])
 })
