@@ -18,6 +18,7 @@ test('the reference has every option of runOnce, and no other', () => {
   const [body] = /^export interface OnceOptions\b[\s\S]*?^\}/m.exec(
     read('client/src/stores/once/run-once.ts'),
   )!
-  const described = read('docs/reference/stores.md').match(/(?<=^\| `)\w+/gm)
+  const [section] = /^## runOnce[\s\S]*?^## /m.exec(read('docs/reference/stores.md'))!
+  const described = section.match(/(?<=^\| `)\w+/gm)
   expect(new Set(described)).toEqual(new Set(body.match(/(?<=^ {2}readonly )\w+/gm)))
 })

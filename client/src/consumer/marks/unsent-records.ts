@@ -126,7 +126,7 @@ export class UnsentRecords {
     for (let isFirst = true; ; isFirst = false) {
       if (this.#isDue) this.#pauseMs = notesSoonMs
       this.#isDue = false
-      // The consumer itself warns while the cluster or the database is down.
+      // If the database is down, the consumer warns as soon as a message needs it.
       const isDone = await this.#search(isFirst).catch(() => false)
       this.#pauseMs = isDone ? notesEveryMs : Math.min(2 * this.#pauseMs, notesEveryMs)
       await pause(this.#searcher, notesSoonMs)
@@ -204,7 +204,9 @@ export class UnsentRecords {
 
   /** Sends the note's records if nobody else will, and deletes the note. Returns false if the note must stay. */
   async #resolve(note: Note): Promise<boolean> {
-    const fate = await this.#fateOf(note)
+    // A partition that cannot answer must not hold up the notes of the others.
+    const fate = await this.#fateOf(note).catch((): Fate => 'open')
+    this.#searcher.signal?.throwIfAborted()
     if (fate === 'open') return false
     const sent = `the records that the handler of ${note.id} sent`
     if (fate === 'forgotten') {
