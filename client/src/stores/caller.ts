@@ -7,7 +7,7 @@ import { abortable } from '../common/abort.ts'
 import { warn } from '../common/warning.io.ts'
 import type { CoreEnvironment } from '../core/base/environment.ts'
 import { nodeHost, nodeRandom } from '../host/host.io.ts'
-import type { NoteTable } from './notes.ts'
+import type { NoteRange } from './notes.ts'
 
 export interface StoreCaller extends Pick<CoreEnvironment, 'host' | 'random' | 'warn'> {
   /** Aborting this signal rolls the transaction back, unless COMMIT has already been sent. */
@@ -19,6 +19,13 @@ export interface StoreCaller extends Pick<CoreEnvironment, 'host' | 'random' | '
    * reaches a built-in store that a custom one wraps.
    */
   readonly noteKey?: ((table: NoteTable) => string | undefined) | undefined
+}
+
+/** A store that can keep notes. */
+export interface NoteTable {
+  /** Returns the keys of the committed notes in the range, in ascending order. */
+  notes(range: NoteRange, caller: StoreCaller): Promise<readonly string[]>
+  forget(keys: readonly string[], caller: StoreCaller): Promise<void>
 }
 
 const real: StoreCaller = { host: nodeHost(), random: nodeRandom(), warn }

@@ -1,8 +1,8 @@
 // An in-memory store for tests. It outlives the simulated processes that share it. When one of them crashes,
 // any key that the process was working on is unlocked immediately.
 import { type Decision, QuorateError } from '@quorate/protocol'
-import { type StoreCaller, unlessAborted } from './caller.ts'
-import type { NoteRange, NoteTable } from './notes.ts'
+import { type NoteTable, type StoreCaller, unlessAborted } from './caller.ts'
+import type { NoteRange } from './notes.ts'
 import { publicStore } from './public-store.ts'
 import { type CalledStore, keptText } from './sql-store.ts'
 import type { DatabaseStore, Lease, StoreEntry, StoreResult } from './store.ts'

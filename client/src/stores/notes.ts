@@ -1,7 +1,6 @@
 // A note is a row without content, which a consumer commits together with a mark whose records are not sent yet.
 // Unlike other rows, notes can be listed, so that they are found again after a crash. Only the built-in database
 // stores have them. ../consumer/marks/unsent-records.ts writes and reads them.
-import type { StoreCaller } from './caller.ts'
 
 export const noteKeyPrefix = 'quorate/unsent/'
 
@@ -10,10 +9,4 @@ export interface NoteRange {
   readonly after: string
   readonly before: string
   readonly limit: number
-}
-
-export interface NoteTable {
-  /** Returns the keys of the committed notes in the range, in ascending order. */
-  notes(range: NoteRange, caller: StoreCaller): Promise<readonly string[]>
-  forget(keys: readonly string[], caller: StoreCaller): Promise<void>
 }

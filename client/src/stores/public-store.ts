@@ -2,8 +2,7 @@
 // need. The built-in stores are exposed as the former, and custom stores are wrapped as the latter.
 import { QuorateError } from '@quorate/protocol'
 import { checkFunction, invalid, shown, text, wholeNumber } from '../common/arguments.ts'
-import { forProcess, inTime, type StoreCaller, unlessAborted } from './caller.ts'
-import type { NoteTable } from './notes.ts'
+import { forProcess, inTime, type NoteTable, type StoreCaller, unlessAborted } from './caller.ts'
 import { type CalledStore, keptText, repeating } from './sql-store.ts'
 import type { DatabaseStore, Store, StoreEntry, StoreResult } from './store.ts'
 import { DatabaseChanged } from './store-errors.ts'

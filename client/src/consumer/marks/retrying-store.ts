@@ -5,8 +5,12 @@ import { QuorateError } from '@quorate/protocol'
 import { pause } from '../../common/abort.ts'
 import type { CoreEnvironment } from '../../core/base/environment.ts'
 import { groupLimits } from '../../core/group/group-limits.ts'
-import { processCaller, type StoreCaller, withStoreCaller } from '../../stores/caller.ts'
-import type { NoteTable } from '../../stores/notes.ts'
+import {
+  type NoteTable,
+  processCaller,
+  type StoreCaller,
+  withStoreCaller,
+} from '../../stores/caller.ts'
 import { type CalledOnce, calledOnce, noteTableOf } from '../../stores/public-store.ts'
 import type { Store, StoreEntry, StoreResult } from '../../stores/store.ts'
 import { isConflict, LastingFault } from '../../stores/store-errors.ts'

@@ -12,8 +12,13 @@ import type { ConsumerCore } from '../../core/group/consumer-core.ts'
 import { groupLimits } from '../../core/group/group-limits.ts'
 import type { Lease } from '../../core/group/lease.ts'
 import type { TransactionRecord } from '../../core/transact/shares.ts'
-import { processCaller, type StoreCaller, settlesWithin } from '../../stores/caller.ts'
-import { type NoteTable, noteKeyPrefix } from '../../stores/notes.ts'
+import {
+  type NoteTable,
+  processCaller,
+  type StoreCaller,
+  settlesWithin,
+} from '../../stores/caller.ts'
+import { noteKeyPrefix } from '../../stores/notes.ts'
 import { SpentRows } from '../../stores/producer/spent-rows.ts'
 import { textOf } from '../../stores/store-errors.ts'
 import { storeLimits } from '../../stores/store-limits.ts'

@@ -1,17 +1,17 @@
 // The contract between the PostgreSQL store and the code for each ORM.
 import type { PoolClient } from './connection.ts'
 
-export type Work<Tx = unknown> = (tx: Tx) => Promise<string>
+export type OrmWork<Tx = unknown> = (tx: Tx) => Promise<string>
 
 /** How the store's transaction has ended. */
-export type Outcome = 'committed' | 'rolled-back' | 'unknown'
+export type TransactionOutcome = 'committed' | 'rolled-back' | 'unknown'
 
 /** Is called when the store's transaction has ended, and its connection is back in the pool. */
-export type OutcomeListener = (outcome: Outcome) => Promise<void>
+export type OutcomeListener = (outcome: TransactionOutcome) => Promise<void>
 
 /** Runs `work` in a transaction that the ORM opens on `connection`. It may call `whenEnded` once, before it resolves. */
 export type OrmTransaction = (
   connection: PoolClient,
-  work: Work,
+  work: OrmWork,
   whenEnded: (listener: OutcomeListener) => void,
 ) => Promise<unknown>

@@ -7,12 +7,12 @@ import { guarded } from '../guarded.ts'
 import { causesOf, codeOf, LastingFault, lasting, textOf } from '../store-errors.ts'
 import type { Pool, PoolClient } from './connection.ts'
 import { sqlStates } from './failures.ts'
-import type { OrmTransaction, OutcomeListener, Work } from './orm-transaction.ts'
+import type { OrmTransaction, OrmWork, OutcomeListener } from './orm-transaction.ts'
 import { type PrismaClient, prismaTransaction } from './prisma.ts'
 import { type TypeOrmSource, typeOrmTransaction } from './typeorm.ts'
 
 interface Transactional<Tx> {
-  transaction(work: Work<Tx>): Promise<unknown>
+  transaction(work: OrmWork<Tx>): Promise<unknown>
 }
 
 interface DataSource<Tx> {
@@ -45,13 +45,13 @@ export function ormTransaction(orm: Orm<PoolClient, unknown>, pool: Pool): OrmTr
 export async function runInOrm(
   transaction: OrmTransaction,
   tx: PoolClient,
-  work: Work,
+  work: OrmWork,
   signal: AbortSignal | undefined,
   whenEnded: (listener: OutcomeListener) => void,
 ): Promise<string> {
   const connection = new OrmConnection(tx)
   let result: Promise<string> | undefined
-  const joined: Work = async (ormTx) => {
+  const joined: OrmWork = async (ormTx) => {
     if (!connection.hasBegun) throw new Error(otherConnection)
     connection.isWorking = true
     // An abort must end the ORM's transaction too, or the ORM would keep it for as long as the work hangs.

@@ -33,7 +33,7 @@ import { findId, idQuery, readId } from './database-id.ts'
 import { sqlStates, stateOf } from './failures.ts'
 import { beginHeartbeat, LentClient } from './lent-client.ts'
 import { type Orm, ormTransaction, runInOrm } from './orm.ts'
-import type { OrmTransaction, Outcome, OutcomeListener } from './orm-transaction.ts'
+import type { OrmTransaction, OutcomeListener, TransactionOutcome } from './orm-transaction.ts'
 import { watchOutsideQueries } from './outside-queries.ts'
 
 /** A `Pool` of the `pg` package, or an object with the same `connect` method. */
@@ -117,7 +117,7 @@ interface Unanswered {
 
 /** The outcome of one transaction as far as it is known, and the ORM's listener for it. */
 interface Ending {
-  outcome: Outcome
+  outcome: TransactionOutcome
   listener?: OutcomeListener
 }
 
@@ -360,7 +360,7 @@ class PostgresTable implements StoreTable<unknown> {
 /** Calls the ORM's listener, and waits for it unless the caller gives up. Its failure cannot change the outcome. */
 async function tellOutcome(
   listener: OutcomeListener,
-  outcome: Outcome,
+  outcome: TransactionOutcome,
   { signal, warn }: StoreCaller,
 ): Promise<void> {
   const told = listener(outcome).catch((error: unknown) => {

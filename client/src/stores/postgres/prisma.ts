@@ -6,10 +6,13 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { processCaller } from '../caller.ts'
 import { guarded } from '../guarded.ts'
 import type { Pool, PoolClient } from './connection.ts'
-import type { OrmTransaction, Work } from './orm-transaction.ts'
+import type { OrmTransaction, OrmWork } from './orm-transaction.ts'
 
 export interface PrismaClient<Tx> {
-  $transaction(work: Work<Tx>, options?: { maxWait?: number; timeout?: number }): Promise<unknown>
+  $transaction(
+    work: OrmWork<Tx>,
+    options?: { maxWait?: number; timeout?: number },
+  ): Promise<unknown>
 }
 
 const testedMajor = 7

@@ -1,10 +1,10 @@
 // Runs a transaction of TypeORM on the store's connection. TypeORM considers the transaction committed when the work
 // returns, which is before the store commits, so its subscribers hear of the outcome only when the store knows it.
 import type { PoolClient } from './connection.ts'
-import type { OrmTransaction, Outcome, Work } from './orm-transaction.ts'
+import type { OrmTransaction, OrmWork, TransactionOutcome } from './orm-transaction.ts'
 
 interface QueryRunner {
-  readonly manager: { transaction(work: Work): Promise<unknown> }
+  readonly manager: { transaction(work: OrmWork): Promise<unknown> }
   readonly broadcaster: { broadcast(event: string, ...details: unknown[]): Promise<void> }
   readonly isTransactionActive: boolean
   connect(): Promise<unknown>
@@ -17,7 +17,7 @@ export interface TypeOrmSource {
   createQueryRunner(): QueryRunner
 }
 
-const events: Readonly<Record<Outcome, readonly string[]>> = {
+const events: Readonly<Record<TransactionOutcome, readonly string[]>> = {
   committed: ['AfterTransactionCommit'],
   'rolled-back': ['BeforeTransactionRollback', 'AfterTransactionRollback'],
   unknown: [],
