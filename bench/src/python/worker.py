@@ -30,6 +30,7 @@ async def main() -> None:
         await client.consume("bench", handle_async, group=group, stop=stop)
 
 
+AsyncClient(servers)  # The first one imports aiohttp, which is not part of the measurement.
 started, cpu_before = time.monotonic(), time.process_time()
 if kind == "asyncio":
     asyncio.run(main())

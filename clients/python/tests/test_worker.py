@@ -2,12 +2,13 @@
 
 import asyncio
 import os
+import signal
 import socket
 import threading
 import time
 
 import pytest
-from support import TWO_ATTEMPTS, WAIT_SECONDS, admin, dead_letters, lag, refusal, until, working
+from support import TWO_ATTEMPTS, WAIT_SECONDS, admin, children, dead_letters, forward, lag, refusal, until, working
 
 from quorate import AsyncClient, Client, QuorateError, RetryAfterError, TerminalError
 
@@ -62,6 +63,31 @@ def test_blocked_handler_keeps_its_lease_under_the_name_of_its_host(proxy, topic
         group = admin("GET", f"/groups/{topic}")
         release.set()
     assert f"{socket.gethostname()}:{os.getpid()}" in str(group)
+    assert lag(topic) == 0
+
+
+def test_group_that_was_deleted_during_an_outage_gets_its_settings_again(proxy, topic):
+    seen = []
+    with Client(proxy.url) as client, working(client, topic, seen.append, settings=TWO_ATTEMPTS):
+        client.send(topic, 1)
+        until(lambda: seen and lag(topic) == 0)
+        proxy.rules[""] = lambda _: None
+        until(lambda: forward("DELETE", f"/api/v1/groups/{topic}", None)[0] == 200)
+        proxy.rules.clear()
+        until(lambda: len(seen) == 2)
+    assert admin("GET", f"/groups/{topic}")["topics"][0]["retry"]["attempts"] == 2
+
+
+def test_worker_goes_on_without_its_lease_keeper(client, topic, caplog):
+    seen, others = [], set(children(os.getpid()))
+    with working(client, topic, seen.append):
+        client.send(topic, 1)
+        until(lambda: seen)
+        (keeper,) = set(children(os.getpid())) - others
+        os.kill(keeper, signal.SIGKILL)
+        until(lambda: "the lease keeper has ended" in caplog.text)
+        client.send(topic, 2)
+        until(lambda: len(seen) == 2)
     assert lag(topic) == 0
 
 

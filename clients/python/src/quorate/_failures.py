@@ -1,5 +1,6 @@
 """Turns the exception of a handler into the reason that the node stores, and finds the errors that ask for something."""
 
+import os
 import traceback
 from collections.abc import Iterator
 
@@ -35,7 +36,7 @@ def reason_of(error: BaseException) -> str:
     own = [
         (frame, line)
         for frame, line in traceback.walk_tb(errors[0][1].__traceback__)
-        if frame.f_globals.get("__package__") != __package__
+        if os.path.dirname(frame.f_code.co_filename) != os.path.dirname(__file__)
     ]
     frames = traceback.StackSummary.extract(reversed(own), limit=8).format()
     return "".join([*lines, "\n", *frames]).encode(errors="backslashreplace").decode()[: 2 * REASON_BYTES]

@@ -39,6 +39,9 @@ class Keeper:
             self._start()
         if self._pipe is None:
             return
+        # Asking first avoids SIGPIPE, which ends a program that has restored its default action.
+        if self._process and self._process.poll() is not None:
+            return self._report_end()
         self._told_at = monotonic()
         line = " ".join([f"{each.name} {int(each.confirmed_at)}" for each in leases]).encode() + b"\n"
         self._unsent = self._unsent[: self._unsent.find(b"\n") + 1] + line
@@ -47,8 +50,11 @@ class Keeper:
         except BlockingIOError:
             pass
         except OSError:
-            self.close("its process has ended")
-            log.warning("the lease keeper has ended, so leases now expire if this process stalls for 30 seconds")
+            self._report_end()
+
+    def _report_end(self) -> None:
+        self.close("its process has ended")
+        log.warning("the lease keeper has ended, so leases now expire if this process stalls for 30 seconds")
 
     def remind(self, leases: Collection[Lease]) -> None:
         """Shows the keeper that the worker still runs."""

@@ -29,6 +29,7 @@ UNCONFIRMED_MAX = 500
 TICK_SECONDS = 0.1
 # A worker reports that it could not run for this long.
 STALL_SECONDS = 10.0
+KEEP_SETTINGS = {"keepSettings": True}
 
 current_worker: ContextVar["Worker | None"] = ContextVar("quorate.worker", default=None)
 """The worker whose handler is running. It keeps `close` from waiting for the handler that has called it."""
@@ -69,6 +70,8 @@ class Worker:
         self._member = text("member", options.get("member") or f"{socket.gethostname()[:100]}:{os.getpid()}")
         self._keeper = Keeper(nodes, self._timeout)
         self._order: str | None = None
+        self._was_away = False
+        """True after an outage or a stall, during which the group had no member and may have been deleted."""
         self._ready: deque[Delivery] = deque()
         """The deliveries that wait for nothing but a free runner."""
         self._waiting: dict[object, list[Delivery]] = {}
@@ -96,6 +99,7 @@ class Worker:
                     await self._receive()
                 except QuorateError as error:
                     if error.retriable and self._nodes.was_reached:
+                        self._was_away = True
                         log.warning("could not receive messages, and will try again: %s", error)
                         await self._nodes.transport.sleep(0.5)
                     else:
@@ -132,7 +136,8 @@ class Worker:
     async def _tick(self) -> None:
         before = monotonic()
         while self.is_running:
-            if (now := monotonic()) - before >= STALL_SECONDS and self._unhandled + len(self._leases.held):
+            if (now := monotonic()) - before >= STALL_SECONDS:
+                self._was_away = True
                 self._keeper.report_stall(now - before)
             before = now
             self._leases.extend_due()
@@ -164,6 +169,8 @@ class Worker:
     async def _receive(self) -> None:
         if self._order is None:
             self._order = (await self._nodes.call(f"PUT {self._path}", self._settings))["topics"][0]["orderBy"]
+        elif self._was_away and self._settings != KEEP_SETTINGS:
+            await self._rejoin()
         # While many messages wait for a handler, a request would return only a small batch.
         await self._until(lambda: self._room() > max(0, self._unhandled - self._concurrency) * 4)
         if self._should_stop():
@@ -185,6 +192,16 @@ class Worker:
             self._accept(lease, fields)
         if reply.get("isolated"):
             await self._until(lambda: not self._leases.held)
+
+    async def _rejoin(self) -> None:
+        """Creates the group with its settings if it is gone. Receiving would create it without them, and unfiltered."""
+        try:
+            await self._nodes.call(f"PUT {self._path}", self._settings | KEEP_SETTINGS)
+        except QuorateError as error:
+            # Joining needs the metadata log, but receiving does not, so the worker need not wait for it.
+            if not error.retriable or error.code == "QUORATE_CONNECTION_FAILED":
+                raise
+        self._was_away = False
 
     def _accept(self, lease: Lease, fields: Mapping[str, Any]) -> None:
         # The cluster leases one message of a key at a time, but the handler of a lost lease may still be running.
@@ -248,9 +265,9 @@ FINISHED_LATE = (
 )
 
 
-def _settings(given: Mapping[str, object] | None) -> object:
+def _settings(given: Mapping[str, object] | None) -> dict[str, Any]:
     """Returns a copy, which later changes by the caller do not affect."""
     try:
-        return {"keepSettings": True} if given is None else json.loads(json.dumps(dict(given), allow_nan=False))
+        return KEEP_SETTINGS if given is None else json.loads(json.dumps(dict(given), allow_nan=False))
     except (TypeError, ValueError) as error:
         raise invalid(f"settings must be a dictionary of JSON values, with times in milliseconds: {error}") from None
