@@ -397,7 +397,9 @@ export class Admin {
       const detail = `force: false needs feature level ${sizeLevel}, but the cluster has level ${level}; use quorate cluster replace-node`
       throw new QuorateError('QUORATE_UNSUPPORTED', detail)
     }
-    return adminCall(this.#core, { verb: 'node-replace', body }, { ...request, timeout: leftMs() })
+    // The node waits for elections before it refuses.
+    const call = { verb: 'node-replace', body, slow: true } as const
+    return adminCall(this.#core, call, { ...request, timeout: leftMs() })
   }
 
   /**

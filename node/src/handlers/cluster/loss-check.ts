@@ -16,6 +16,7 @@ import { type RowAnswers, summarizer } from '../activity/partitions.ts'
 import { replicaRowsMethod } from '../activity/replica-rows.ts'
 import type { Needs } from '../common/context.ts'
 import { synchronize } from '../common/metadata.ts'
+import { afterElections } from './elections.ts'
 
 export type LossContext = Needs<'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'shares'>
 
@@ -33,10 +34,15 @@ export function* checkReplacement(
   const known = context.metadata().nodeById(node)
   // The metadata log refuses an unknown or leaving node, and a repeated request changes nothing.
   if (known === undefined || known.leaving || known.incarnation === incarnation) return undefined
-  const reports = yield* askNodes(context, replicaRowsMethod, {})
-  const isRunning = reports.answers.has(node) || reports.older.has(node)
-  const running = isRunning ? `${node} answers at ${known.address}` : undefined
-  const { quorum, onlyReplica } = yield* lossOf(context, request, node, reports)
+  const { running, quorum, onlyReplica } = yield* afterElections(context, request, function* () {
+    const reports = yield* askNodes(context, replicaRowsMethod, {})
+    const isRunning = reports.answers.has(node) || reports.older.has(node)
+    const running = isRunning ? `${node} answers at ${known.address}` : undefined
+    const loss = yield* lossOf(context, request, node, reports)
+    // A moving partition seems to lack its quorum while it elects a leader, and that must not cause a refusal.
+    const showsElection = force === false && !isRunning && loss.quorum !== undefined
+    return { report: { running, ...loss }, showsElection }
+  })
   if (force === false && running !== undefined)
     throw new QuorateError('QUORATE_NODE_ALIVE', running)
   if (force === false && quorum !== undefined)
