@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 
+from ._django import close_old_async_connections
 from ._records import Message
 from ._tasks import Handler, Job, check_result
 
@@ -68,6 +69,9 @@ class TaskCall:
             self.error = error
         if (own := asyncio.current_task()) and own.cancelling():
             raise asyncio.CancelledError
+        # After a timeout, Django's thread may still be busy with the handler's query.
+        if isinstance(self.error, Exception):
+            await close_old_async_connections()
 
     def cancel(self) -> bool:
         self._task.cancel()
@@ -80,7 +84,7 @@ class TaskCall:
             while inspect.iscoroutine(result):  # An async decorator or handler has left out an `await`.
                 result = await result
             check_result(result)
-        except (KeyboardInterrupt, GeneratorExit):
+        except KeyboardInterrupt:
             raise
         except BaseException as error:
             self.error = error

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from ._blocking import blocking, drive
+from ._django import close_old_connections
 from ._errors import invalid
 from ._records import Message
 from ._tasks import NEEDS_ASYNC_CLIENT, Handler, Job, check_result
@@ -129,6 +130,8 @@ class ThreadCall:
         self.is_done = True
         if os.getpid() != process:
             _end_forked_child(self.error)
+        if self.error is not None:
+            close_old_connections()
 
 
 def _end_forked_child(error: BaseException | None) -> None:

@@ -252,6 +252,8 @@ class Worker:
         if call.error is not None:
             if not (has_timed_out and isinstance(call.error, asyncio.CancelledError)):
                 self._leases.fail(lease, call.error)
+            # The error's traceback refers to the call. That cycle would keep all variables of the handler in memory.
+            call.error = None
         elif not lease.has_ended:
             self._leases.acknowledge(lease)
         else:

@@ -1,0 +1,149 @@
+"""Situations that have broken the workers of other Python task queues. Each test names a public report."""
+
+import asyncio
+import functools
+import gc
+import json
+import weakref
+
+import pytest
+from support import TWO_ATTEMPTS, dead_letters, lag, new_topic, output_of, stored, until, working
+
+ONE_ATTEMPT = {"retry": {"attempts": 1}}
+
+
+class Abort(BaseException):
+    pass
+
+
+class Unprintable(Exception):
+    def __str__(self):
+        raise ValueError
+
+    __repr__ = __str__
+
+
+def test_any_exception_fails_only_its_own_message(kind, topic):
+    """dask/distributed#5958, spotify/luigi#440, langchain-ai/langchain#22997 and rq/rq#482."""
+    errors = {
+        "base": Abort("stop"),
+        "exit": SystemExit(3),
+        "cancelled": asyncio.CancelledError(),
+        "generator": GeneratorExit(),
+        "iteration": StopIteration(),
+        "group": BaseExceptionGroup("many", [Abort("stop")]),
+        "surrogate": ValueError("glāžšķūņ \udcff \0"),
+        "unprintable": Unprintable(),
+    }
+    handled = []
+
+    def handle(message):
+        if message.key in errors:
+            raise errors[message.key]
+        handled.append(message.key)
+
+    with kind() as client:
+        for key in errors:
+            client.send(topic, 1, key=key)
+        with working(client, topic, handle, settings=ONE_ATTEMPT, concurrency=1):
+            client.send(topic, 1, key="good")
+            until(lambda: handled and dead_letters(topic).keys() == errors.keys())
+    assert "glāžšķūņ" in dead_letters(topic)["surrogate"]["error"]
+
+
+def test_failed_handler_frees_its_memory_at_once(kind, topic, monkeypatch):
+    """agronholm/apscheduler#235. A reference cycle would keep the handler's variables until a full collection."""
+    monkeypatch.setattr("quorate._errors.log.disabled", True)  # pytest keeps log records, and their tracebacks.
+    references = []
+
+    def handle(_):
+        large = set()
+        references.append(weakref.ref(large))
+        raise ValueError
+
+    gc.disable()
+    try:
+        with kind() as client, working(client, topic, handle, settings=TWO_ATTEMPTS):
+            client.send(topic, 1)
+            until(lambda: len(references) == 2 and dead_letters(topic))
+            until(lambda: not any(each() is not None for each in references))
+    finally:
+        gc.enable()
+
+
+def test_partial_of_an_async_callable_object_is_never_acknowledged_unrun(kind, topic):
+    """jd/tenacity#657 and gawel/aiocron#29."""
+    seen, calls = [], []
+
+    class Work:
+        async def __call__(self, tenant, message):
+            seen.append((tenant, message.value))
+
+    handler = functools.partial(lambda work, message: calls.append(1) or work(message), functools.partial(Work(), "a"))
+    with kind() as client, working(client, topic, handler, settings=ONE_ATTEMPT):
+        client.send(topic, 1, key="k")
+        until(lambda: calls and lag(topic) == 0)
+    if kind.__name__ == "Client":
+        until(lambda: dead_letters(topic))
+        assert "needs AsyncClient" in dead_letters(topic)["k"]["error"]
+    else:
+        assert seen == [("a", 1)]
+
+
+FORKING = """
+import os, sys, threading, quorate
+topic, stop, client = sys.argv[1], threading.Event(), quorate.Client()
+def handle(message):
+    client.send(sys.argv[2], "before")
+    if not (child := os.fork()):
+        client.send(sys.argv[2], "child")
+        client.close()
+        os._exit(0)
+    assert os.waitpid(child, 0)[1] == 0
+    client.send(sys.argv[2], "after")
+    stop.set()
+client.consume(topic, handle, group=topic, stop=stop)
+"""
+
+
+def test_child_that_closes_the_inherited_client_does_not_disturb_its_parent(client, topic):
+    """celery/celery#2476."""
+    client.send(topic, 1)
+    output_of(FORKING, topic, out := new_topic())
+    assert sorted(stored(out)) == ["after", "before", "child"]
+    assert lag(topic) == 0
+
+
+DJANGO = """
+import asyncio, json, sys, threading, django, quorate
+from asgiref.sync import sync_to_async
+from django.conf import settings
+settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": sys.argv[2]}})
+django.setup()
+from django.db import connection
+topic, stop, attempts = sys.argv[1], threading.Event(), []
+def handle(message):
+    attempts.append([message.value, message.attempt])
+    connection.cursor().execute("select 1")
+    if message.value == 1:
+        connection.connection.close()  # The server drops the idle connection.
+    else:
+        stop.set()
+async def handle_async(message):
+    await sync_to_async(handle)(message)
+options = {"group": topic, "stop": stop, "concurrency": 1, "settings": {"retry": {"attempts": 3, "backoffMs": [1]}}}
+async def main():
+    async with quorate.AsyncClient() as client:
+        await client.consume(topic, handle_async, **options)
+asyncio.run(main()) if sys.argv[3] == "async" else quorate.Client().consume(topic, handle, **options)
+print(json.dumps(attempts))
+"""
+
+
+@pytest.mark.parametrize("style", ["sync", "async"])
+def test_worker_recovers_from_a_dropped_connection_of_django(client, topic, tmp_path, style):
+    """procrastinate-org/procrastinate#1134 and coleifer/huey#397."""
+    for value in (1, 2):
+        client.send(topic, value, key="k")
+    output = output_of(DJANGO, topic, str(tmp_path / "db"), style)
+    assert json.loads(output.splitlines()[-1]) == [[1, 1], [2, 1], [2, 2]]
