@@ -3,7 +3,7 @@
 // means that the record never expires. Producers write it, and leaders (record-walk.ts) and streams
 // read it.
 import { separateHeaders } from './encoded-headers.ts'
-import type { RecordHeader, RecordInput } from './record-codec.ts'
+import type { CopiedRecord, RecordHeader, RecordInput } from './record-codec.ts'
 
 export const expiryHeader = 'q-expires-at'
 const digitsMax = 16
@@ -15,11 +15,11 @@ const encoder = new TextEncoder()
 
 /** Returns the record with this expiry, replacing any expiry header copied from another record. */
 export function withExpiry(record: RecordInput, expiryMs: number): Required<RecordInput> {
-  const { key, value, timestampMs } = record
+  const { key, value, timestampMs, isCopy } = record as CopiedRecord
   const digits = String(Math.min(Math.ceil(expiryMs), Number.MAX_SAFE_INTEGER))
   const headers = separateHeaders(record.headers ?? [], expiryHeader).others
   headers.push({ key: expiryHeader, value: encoder.encode(digits) })
-  return { key, value, timestampMs, headers }
+  return { key, value, timestampMs, headers, ...(isCopy && { isCopy }) }
 }
 
 export function expiryOf(headers: readonly RecordHeader[]): number {

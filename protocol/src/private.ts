@@ -44,7 +44,7 @@ export {
 } from './call-operation.ts'
 export { nearExpiry } from './certificate-life.ts'
 export { fillingLimit } from './cluster-bodies.ts'
-export { decompress, type StoredCompression } from './compression.ts'
+export { compress, compressionNumber, decompress, type StoredCompression } from './compression.ts'
 export { crc32cBetween, useNativeCrc32c } from './crc32c.ts'
 export {
   type CredentialsFile,
@@ -131,7 +131,7 @@ export type {
 export type { KafkaProducer, KafkaProducerId } from './kafka-transaction-operations.ts'
 export { deadLetterQueueOf } from './letter-copy.ts'
 export { maxFrameBytes, maxKafkaBatchBytes, maxStoredBatchBytes } from './limits.ts'
-export { decodeLz77, decodeLz77InSteps, isLz77Format } from './lz77/decode.ts'
+export { decodeLz77InSteps, isLz77Format } from './lz77/decode.ts'
 export { inFlightRecord, memberDescription, refusedSendsStep } from './member-bodies.ts'
 export { decodeNkeySeed, decodePublicNkey, encodePublicNkey } from './nkey.ts'
 export { gapText, type OffsetGap, OffsetGaps } from './offset-gaps.ts'
@@ -317,7 +317,17 @@ export type {
   KafkaSyncReply,
 } from './kafka-group-operations.ts'
 export { PieceGatherer } from './piece-gatherer.ts'
-export { RecordIndex } from './record-index.ts'
+export {
+  type CopiedRecord,
+  decodeHeaders,
+  decodeRecords,
+  headerObjectsMax,
+  plainRecordsOf,
+  storedNameOf,
+} from './record-codec.ts'
+export { RecordIndex, skipToHeaders } from './record-index.ts'
+export { zstdFrames } from './zstd-frames.ts'
+export { type StoredForm, storedForm } from './stored-form.ts'
 export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'
 export { encodeSettleRanges } from './settle-codec.ts'
 export { type CommandFlags, commandWords, shellLine, shellWord } from './shell.ts'

@@ -18,6 +18,7 @@ import {
   maxStoredBatchBytes,
 } from './limits.ts'
 import {
+  type BatchHeader,
   batchHeaderBytes,
   holdsLetters,
   sealBatch,
@@ -46,6 +47,11 @@ export interface RecordInput {
   readonly headers?: readonly RecordHeader[]
   /** Milliseconds since 1970, at least 0. */
   readonly timestampMs: number
+}
+
+/** A record that copies a stored one. Its timestamp may be negative, as those of Kafka producers can be. */
+export interface CopiedRecord extends RecordInput {
+  readonly isCopy?: boolean | undefined
 }
 
 /** The header fields that a producer sets. All three numbers are -1 if it needs no deduplication. */
@@ -79,10 +85,10 @@ export function encodeBatch(records: readonly RecordInput[], fields: BatchFields
   const baseTimestampMs = records[0]!.timestampMs
   const bodyLengths = new Array<number>(records.length)
   let recordBytes = 0
-  let maxTimestampMs = 0
+  let maxTimestampMs = baseTimestampMs
   for (let index = 0; index < records.length; index++) {
     const record = records[index]!
-    checkTimestamp(record.timestampMs)
+    checkTimestamp(record)
     maxTimestampMs = Math.max(maxTimestampMs, record.timestampMs)
     const length = bodyByteLength(record, index, record.timestampMs - baseTimestampMs)
     bodyLengths[index] = length
@@ -147,8 +153,8 @@ function isInteger(value: number, min: number, max: number): boolean {
   return Number.isInteger(value) && value >= min && value <= max
 }
 
-function checkTimestamp(timestampMs: number): void {
-  if (!Number.isSafeInteger(timestampMs) || timestampMs < 0)
+function checkTimestamp({ timestampMs, isCopy }: CopiedRecord): void {
+  if (!Number.isSafeInteger(timestampMs) || (timestampMs < 0 && isCopy !== true))
     throw invalid(`a timestamp must be whole milliseconds since 1970, not ${timestampMs}`)
 }
 
@@ -242,8 +248,16 @@ export function recordByteLength(record: RecordInput): number {
  */
 export function decodeBatch(bytes: Chunks | Uint8Array): DecodedRecord[] {
   const header = validateBatch(bytes, true)
+  return decodeRecords(header, plainRecordsOf(bytes, header))
+}
+
+/** Returns the decompressed records of a batch. */
+export function plainRecordsOf(bytes: Chunks | Uint8Array, header: BatchHeader): Uint8Array {
   const joined = bytes instanceof Uint8Array ? bytes : joinChunks(bytes)
-  const plain = decompress(joined.subarray(batchHeaderBytes), header.compression)
+  return decompress(joined.subarray(batchHeaderBytes), header.compression)
+}
+
+export function decodeRecords(header: BatchHeader, plain: Uint8Array): DecodedRecord[] {
   const reader = new VarintReader(plain)
   const records: DecodedRecord[] = []
   for (let index = 0; index < header.recordCount; index++) {
@@ -304,8 +318,44 @@ function readHeaders(reader: VarintReader, headersMax: number): readonly RecordH
   const count = Math.min(reader.varint(), headersMax)
   if (count === 0) return noHeaders
   if (count < 0) throw corrupt(`${count} headers`)
+  if (count > headerObjectsMax) return readRepeatedHeaders(reader, count)
   const headers: RecordHeader[] = []
   for (let index = 0; index < count; index++) headers.push(readHeader(reader))
+  return headers
+}
+
+/**
+ * The most objects that are created for the headers of one record, which take about 130 MiB. No uncompressed batch has
+ * room for more headers.
+ */
+export const headerObjectsMax: number = 2 ** 19
+
+/** Decodes headers that a reader has kept as bytes. */
+export function decodeHeaders({ value, count }: EncodedHeaders): RecordHeader[] {
+  return readRepeatedHeaders(new VarintReader(value), count)
+}
+
+/** Reads headers of which there may be millions. Equal ones share an object. */
+function readRepeatedHeaders(reader: VarintReader, count: number): RecordHeader[] {
+  if (2 * count > reader.remaining) throw corrupt(`${count} headers`)
+  const bytes = Buffer.from(reader.bytes.buffer, reader.bytes.byteOffset, reader.bytes.byteLength)
+  const known = new Map<string, RecordHeader>()
+  const headers = new Array<RecordHeader>(count)
+  for (let index = 0; index < count; index++) {
+    const from = reader.position
+    skipField(reader)
+    skipField(reader)
+    const encoded = bytes.toString('latin1', from, reader.position)
+    let header = known.get(encoded)
+    if (header === undefined) {
+      if (known.size === headerObjectsMax)
+        throw corrupt(`a record has more than ${headerObjectsMax} different headers`)
+      reader.position = from
+      header = readHeader(reader)
+      known.set(encoded, header)
+    }
+    headers[index] = header
+  }
   return headers
 }
 
@@ -313,7 +363,16 @@ export function readHeader(reader: VarintReader): RecordHeader {
   const nameFrom = skipField(reader)
   if (nameFrom < 0) throw corrupt('header without a name')
   const key = readUtf8(reader.bytes, nameFrom, reader.position)
-  return { key, value: copyField(reader) }
+  if (!key.includes('\ufffd')) return { key, value: copyField(reader) }
+  const keyBytes = new Uint8Array(reader.bytes.subarray(nameFrom, reader.position))
+  return Object.defineProperty({ key, value: copyField(reader) }, storedName, { value: keyBytes })
+}
+
+const storedName = Symbol('stored name')
+
+/** Returns the name of a decoded header as it is stored. It differs from `key` only if it is not UTF-8. */
+export function storedNameOf(header: RecordHeader): Uint8Array {
+  return (header as { [storedName]?: Uint8Array })[storedName] ?? Buffer.from(header.key)
 }
 
 function corrupt(detail: string): QuorateError {

@@ -18,12 +18,15 @@ export class RecordIndex {
   expiries: Float64Array | undefined
   readonly #header: BatchHeader
   readonly #reader: VarintReader
+  readonly #ignoresDeltas: boolean
   /** The number of records that have been begun, and the end and the unread headers of the last of them. */
   #begun = 0
   #end = 0
   #headersLeft = 0
 
-  constructor(header: BatchHeader, bytes: Uint8Array) {
+  /** With `ignoresDeltas`, any offset deltas are accepted, and the caller must number the records by their order. */
+  constructor(header: BatchHeader, bytes: Uint8Array, ignoresDeltas = false) {
+    this.#ignoresDeltas = ignoresDeltas
     this.#header = header
     this.bytes = bytes
     this.entries = new Int32Array(2 * header.recordCount + 1)
@@ -66,7 +69,8 @@ export class RecordIndex {
     reader.byte()
     const timestampMs = this.#header.baseTimestampMs + reader.varlong()
     if (!Number.isSafeInteger(timestampMs)) throw corrupt(`record ${record} has no valid timestamp`)
-    if (reader.varint() !== record) throw corrupt(`record ${record} has another offset delta`)
+    if (reader.varint() !== record && !this.#ignoresDeltas)
+      throw corrupt(`record ${record} has another offset delta`)
     const keyFrom = skipField(reader)
     this.entries[2 * record + 1] =
       keyFrom < 0 ? 0 : murmur2Between(this.bytes, keyFrom, reader.position) || 1

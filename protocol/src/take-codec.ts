@@ -25,7 +25,7 @@ import {
   writeHead,
   writeVersion,
 } from './session-head.ts'
-import type { VarintReader } from './varint.ts'
+import { VarintReader } from './varint.ts'
 
 export interface TakeRequest extends SessionHead {
   /** The client has received every reply to `take` up to this reply number. */
@@ -274,8 +274,29 @@ class ArrivedDelivery implements TakenRecord {
     this.last = (flags & flagLast) !== 0
     this.isolated = (flags & flagIsolated) !== 0
     this.dedicated = (flags & flagDedicated) !== 0
-    this.record = new ArrivedRecord(readRecord(stored, batch.baseOffset, batch.baseTimestampMs))
+    const { baseOffset, baseTimestampMs } = batch
+    const record = readRecord(stored, baseOffset, baseTimestampMs, manyHeaders)
+    this.record =
+      record.headers.length < manyHeaders
+        ? new ArrivedRecord(record)
+        : withLazyHeaders(record, stored.bytes, from)
     this.byteLength = stored.position - from
+  }
+}
+
+/**
+ * A record with this many headers decodes them each time they are read. A member limits the encoded size of what it
+ * prefetches, and decoded headers take up to a hundred times as much.
+ */
+const manyHeaders = 256
+
+function withLazyHeaders(record: DecodedRecord, bytes: Uint8Array, from: number): DecodedRecord {
+  const { offset, timestampMs, key, value } = record
+  return {
+    ...{ offset, timestampMs, key, value },
+    get headers() {
+      return readRecord(new VarintReader(bytes, from), 0, 0).headers
+    },
   }
 }
 

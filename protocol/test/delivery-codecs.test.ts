@@ -179,3 +179,19 @@ test('a rate is a number above 0 for each second, minute or hour', () => {
     [],
   )
 })
+
+test('a member decodes the many headers of a prefetched record only when they are read', () => {
+  const headers = Array.from({ length: 300 }, (_, at) => ({ key: `h${at}`, value: null }))
+  const given = [headers, []].map((each) => ({
+    key: null,
+    value: null,
+    timestampMs: 0,
+    headers: each,
+  }))
+  const [many, none] = decodeTakeReply(takeReplyOf(given)).records.map(({ record }) => record)
+  expect(Object.getOwnPropertyDescriptor(many, 'headers')).not.toHaveProperty('value')
+  expect([many, none]).toMatchObject([
+    { offset: 0, headers },
+    { offset: 1, headers: [] },
+  ])
+})

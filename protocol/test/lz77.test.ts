@@ -77,6 +77,19 @@ test.each<[Lz77Format, string, string, string]>([
     'a',
   ],
   ['lz4', 'two frames', '04224d18 604000 01000080 61 00000000'.repeat(2), 'aa'],
+  [
+    'lz4',
+    'skippable frames',
+    '502a4d18 02000000 ffff 04224d18 604000 01000080 61 00000000 5f2a4d18 00000000',
+    'a',
+  ],
+  ['lz4', 'an empty stored block', '04224d18 604000 00000080 01000080 61 00000000', 'a'],
+  [
+    'lz4',
+    'a legacy frame',
+    '02214c18 02000000 1061 02000000 1062 04224d18 604000 01000080 63 00000000',
+    'abc',
+  ],
 ])('%s may have %s', (format, _what, input, plain) => {
   expect(decoded(format, input)).toBe(plain)
 })
@@ -90,6 +103,7 @@ test.each<[Lz77Format, string, string]>([
   ['snappy', 'ends early', `${xerial} ffffffff 00`],
   ['lz4', 'invalid distance 2', '04224d18 604000 02000080 6162 05000000 000200 1063 00000000'],
   ['lz4', 'longer than it says', `04224d18 604000 32010000 1f610100 ${'ff'.repeat(300)}0000`],
+  ['lz4', 'not a frame', '04224d18 604000 00000000 02000000 1061'],
   ['lz4', 'needs a dictionary', '04224d18 614000'],
   ['lz4', 'ends early', '04224d18 604000 01000080 61'],
 ])('%s is refused with "%s"', (format, reason, input) => {

@@ -254,6 +254,6 @@ export class TimeShares {
   }
 }
 
-function accountOf({ login, door, peer }: Payer): string {
+export function accountOf({ login, door, peer }: Payer): string {
   return login?.user ?? `${door} ${peer}`
 }

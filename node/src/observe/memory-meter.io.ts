@@ -39,15 +39,7 @@ export class ProcessMemoryMeter implements MemoryMeter {
   refresh(): void {
     if (performance.now() - this.#collectedMs < refreshIntervalMs) return
     this.#collectedMs = performance.now()
-    // This call is the only way to start an incremental collection. `gc()` would stop the event loop for so long that
-    // other nodes start elections. Its result is not needed, and its warning would not help an operator.
-    const { emitWarning } = process
-    process.emitWarning = () => {}
-    try {
-      void measureMemory({ execution: 'eager' })
-    } finally {
-      process.emitWarning = emitWarning
-    }
+    startCollection()
   }
 
   #collected(): void {
@@ -59,7 +51,20 @@ export class ProcessMemoryMeter implements MemoryMeter {
   }
 }
 
-function kindOf(entry: PerformanceEntry): number {
+/** Starts an incremental full collection. The caller must know that none is running. */
+export function startCollection(): void {
+  // This call is the only way to start an incremental collection. `gc()` would stop the event loop for so long that
+  // other nodes start elections. Its result is not needed, and its warning would not help an operator.
+  const { emitWarning } = process
+  process.emitWarning = () => {}
+  try {
+    void measureMemory({ execution: 'eager' })
+  } finally {
+    process.emitWarning = emitWarning
+  }
+}
+
+export function kindOf(entry: PerformanceEntry): number {
   return Reflect.get(entry, 'detail').kind
 }
 

@@ -58,3 +58,24 @@ export function withAttributes(batch: Uint8Array, attributes: number): Uint8Arra
 export function valueFilling(batchBytes: number): string {
   return 'x'.repeat(batchBytes - batchHeaderBytes - 11)
 }
+
+/** Returns a batch with the header of `batch`, and with other bytes in the place of its records. */
+export function withRecords(
+  batch: Uint8Array,
+  records: Uint8Array,
+  attributes: number,
+): Uint8Array {
+  const changed = Buffer.concat([batch.subarray(0, batchHeaderBytes), records])
+  changed.writeInt32BE(changed.length - 12, 8)
+  return withAttributes(new Uint8Array(changed), attributes)
+}
+
+/** Returns a batch of two short records that both have the offset delta 0, as some old producers wrote them. */
+export function batchWithoutDeltas(
+  records: readonly [KafkaRecordFields, KafkaRecordFields],
+  compression: StoredCompression,
+): Uint8Array {
+  const each = records.map((record) => kafkaBatch([record]).subarray(batchHeaderBytes))
+  const { bitmask, compressSync } = compressionsAlgorithms[compression]
+  return withRecords(kafkaBatch(records), compressSync(Buffer.concat(each)), bitmask)
+}

@@ -6,6 +6,7 @@ import type { StreamRecord } from '@quorate/client'
 import {
   apiSubject,
   chunksOf,
+  encodeWriteRequest,
   joinChunks,
   maxBatchBytes,
   splitBatches,
@@ -72,7 +73,12 @@ test('every native reader gets null values, unusual headers and missing timestam
 
 test('a batch whose records do not match its header fails a stream, and is one dead letter of a group', () =>
   onBothSides(1, async (scene) => {
-    produce(scene, kafkaBatch([{ value: 'one' }], 'snappy', 3), plain)
+    // Only the door for native producers stores such a batch.
+    const batch = chunksOf(kafkaBatch([{ value: 'one' }], 'gzip', 3))
+    const native = scene.cluster.client('n1')
+    const write = encodeWriteRequest([{ topicId: routeOf(scene).topicId, partition: 0, batch }])
+    native.wait(native.ask(apiSubject('write', undefined), write))
+    produce(scene, plain)
     await expect(streamed(scene)).rejects.toMatchObject({ code: 'QUORATE_DECODE_FAILED' })
     expect((await consumed(scene)).map(({ offset }) => offset)).toEqual([3])
     expect(scene.cluster.client('n1').call('read', '$dlq.g').records).toMatchObject([

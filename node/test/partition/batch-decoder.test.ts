@@ -55,7 +55,7 @@ test('tasks that wait for the same large batch share one decoding', async () => 
     return encodeBatch([record], { ...noProducer, compression: 'zstd' })
   }
   const [first, other, again] = await Promise.all([1, 2, 1].map((key) => decoded(batchOf(key))))
-  expect(again === first).toBe(true)
+  expect(again?.bytes === first?.bytes).toBe(true)
   expect([first, other].map((each) => each?.recordAt(0).key?.[0])).toEqual([1, 2])
 })
 

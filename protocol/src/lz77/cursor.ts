@@ -9,6 +9,11 @@ const loopCopyBytesMax = 32
 /** A decoder's run over its input. It yields wherever its caller may let the event loop run. */
 export type DecoderSteps<Result = void> = Generator<void, Result, void>
 
+/** Returns true for the first four bytes of a frame that decoders pass over. LZ4 and zstd define it alike. */
+export function isSkippableMagic(magic: number): boolean {
+  return magic >>> 4 === 0x184d_2a5
+}
+
 export class Lz77Cursor {
   /** The position of the next input byte. Invariant: `position <= end`. */
   position = 0

@@ -1,13 +1,18 @@
 // Parses LZ4 frames. It skips their checksums and content sizes, because the CRC of the batch covers the same bytes.
 //
-//   frame    = magic:uint32 flags:uint8 block-size:uint8 [content-size:uint64] checksum:uint8
-//              *block end:uint32(0) [checksum:uint32]                     ; little-endian, may be repeated
-//   block    = length:uint32 *sequence [checksum:uint32]                  ; bit 31 of length: not compressed
-//   sequence = token:uint8 *length literals [distance:uint16 *length]     ; the last one has no match
+//   data      = 1*( frame / legacy / skippable )                          ; little-endian
+//   frame     = magic:uint32 flags:uint8 block-size:uint8 [content-size:uint64] checksum:uint8
+//               *block end:uint32(0) [checksum:uint32]
+//   legacy    = magic:uint32 *( length:uint32 *sequence )                 ; ends at the next magic
+//   skippable = magic:uint32 length:uint32 bytes
+//   block     = length:uint32 *sequence [checksum:uint32]                 ; bit 31 of length: not compressed
+//   sequence  = token:uint8 *length literals [distance:uint16 *length]    ; the last one has no match
 
-import type { DecoderSteps, Lz77Cursor } from './cursor.ts'
+import { type DecoderSteps, isSkippableMagic, type Lz77Cursor } from './cursor.ts'
 
 const frameMagic = 0x184d_2204
+const legacyMagic = 0x184c_2102
+const legacyBlockBytesMax = 8 * 1024 * 1024
 const flag = {
   dictionary: 0x01,
   contentChecksum: 0x04,
@@ -18,14 +23,29 @@ const flag = {
 const matchBytesMin = 4
 
 export function* readLz4(cursor: Lz77Cursor): DecoderSteps {
+  let isInLegacyFrame = false
   do {
-    yield* readFrame(cursor)
+    const word = cursor.littleEndian(4)
+    const isMagic = word === frameMagic || word === legacyMagic || isSkippableMagic(word)
+    if (isMagic) isInLegacyFrame = word === legacyMagic
+    if (word === frameMagic) yield* readFrame(cursor)
+    else if (isSkippableMagic(word)) cursor.skip(cursor.littleEndian(4))
+    else if (!isInLegacyFrame) throw new RangeError('the data is not a frame')
+    else if (!isMagic) yield* readLegacyBlock(cursor, word)
     if (cursor.endsStep()) yield
   } while (cursor.remaining > 0)
 }
 
+function* readLegacyBlock(cursor: Lz77Cursor, inputBytes: number): DecoderSteps {
+  cursor.windowStart = cursor.written
+  cursor.enterBlock(inputBytes)
+  cursor.allow(legacyBlockBytesMax)
+  while (!readSequences(cursor)) yield
+  cursor.leaveBlock()
+}
+
+/** Reads the rest of a frame after its magic. */
 function* readFrame(cursor: Lz77Cursor): DecoderSteps {
-  if (cursor.littleEndian(4) !== frameMagic) throw new RangeError('the data is not a frame')
   const flags = cursor.byte()
   if (flags >> 6 !== 1) throw new RangeError(`the frame has the unknown version ${flags >> 6}`)
   if (flags & flag.dictionary) throw new RangeError('the frame needs a dictionary')

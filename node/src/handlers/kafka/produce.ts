@@ -28,6 +28,12 @@ import { handlerModule, type Needs } from '../common/context.ts'
 import { writeRefusal } from '../common/topic-lookup.ts'
 import { shownError } from '../common/visibility.ts'
 import {
+  type CheckContext,
+  checkCompressed,
+  compressedBatchesOf,
+  type Refusals,
+} from './compressed-batches.ts'
+import {
   confirmedPosition,
   type LocalPartition,
   locate,
@@ -37,7 +43,7 @@ import { lookUpTransaction, type TransactionOf } from './transaction-lookup.ts'
 import { noteArrival, noteStored, noteUnknown, streamKey } from './unknown-producers.ts'
 import { WriteWindow } from './write-window.ts'
 
-type Context = PartitionsContext & Needs<'host' | 'peers'>
+type Context = PartitionsContext & CheckContext & Needs<'host' | 'peers'>
 type Request = ApiRequest<'kafka-produce'> | ApiRequest<'kafka-hold-batches'>
 type WriteAnswer = Pick<WriteResult, 'error' | 'detail' | 'offset' | 'duplicate'>
 
@@ -45,7 +51,7 @@ const overloaded: WriteAnswer = { error: 'QUORATE_OVERLOADED', offset: -1, dupli
 /** The write window of each replica, by the replica's actor. */
 const windows = new WeakMap<object, WriteWindow>()
 
-/** For each connection, a signal that fires once its latest transactional request has started all its writes. */
+/** For each connection, a signal that fires once the latest request that had to wait has started all its writes. */
 const lastStarted = new WeakMap<Caller, Signal>()
 
 function handleProduce(context: Context, request: ApiRequest<'kafka-produce'>): undefined {
@@ -53,8 +59,34 @@ function handleProduce(context: Context, request: ApiRequest<'kafka-produce'>): 
 }
 
 function* locateAndWrite(context: Context, request: ApiRequest<'kafka-produce'>): Steps {
-  const partitions = yield* locate(context, request, 'produce', request.body)
-  yield* writeAll(context, request, request.body, partitions)
+  const { caller, body: writes } = request
+  const partitions = yield* locate(context, request, 'produce', writes)
+  const compressed = yield* compressedBatchesOf(writes, partitions)
+  if (compressed.length === 0 && lastStarted.get(caller)?.hasFired !== false) {
+    yield* writeAll(context, request, writes, partitions)
+    return
+  }
+  const scope = { host: context.host, failed: request.abort }
+  runTask(scope, checkAndWrite(context, request, partitions, compressed))
+}
+
+/** Checking a batch can take many turns, during which the connection's later requests must not overtake it. */
+function* checkAndWrite(
+  context: Context,
+  request: ApiRequest<'kafka-produce'>,
+  partitions: readonly (LocalPartition | number)[],
+  compressed: readonly Chunks[],
+): Task {
+  const { caller, body: writes } = request
+  const [earlier, started] = [lastStarted.get(caller), new Signal()]
+  lastStarted.set(caller, started)
+  try {
+    if (earlier !== undefined) yield* earlier.wait()
+    const refusals = yield* checkCompressed(context, caller, compressed, false)
+    yield* context.shares.paced(caller, writeAll(context, request, writes, partitions, refusals))
+  } finally {
+    started.fire()
+  }
 }
 
 function handleHoldBatches(context: Context, request: ApiRequest<'kafka-hold-batches'>): undefined {
@@ -74,10 +106,12 @@ function* lookUpAndWrite(context: Context, request: ApiRequest<'kafka-hold-batch
     )
     const shards = partitions.flatMap((local) => (typeof local === 'number' ? [] : shardOf(local)))
     const transactionOf = yield* lookUpTransaction(context, transactionalId, shards)
+    const compressed = yield* context.shares.paced(caller, compressedBatchesOf(writes, partitions))
     if (earlier !== undefined) yield* earlier.wait()
+    const refusals = yield* checkCompressed(context, caller, compressed, true)
     yield* context.shares.paced(
       caller,
-      writeAll(context, request, writes, partitions, transactionOf),
+      writeAll(context, request, writes, partitions, refusals, transactionOf),
     )
   } finally {
     started.fire()
@@ -94,6 +128,7 @@ function* writeAll(
   request: Request,
   writes: readonly KafkaWrite[],
   partitions: readonly (LocalPartition | number)[],
+  refusals?: Refusals,
   transactionOf?: TransactionOf,
 ): Steps {
   const scope = { host: context.host, failed: request.abort }
@@ -102,7 +137,9 @@ function* writeAll(
   if (open === 0) request.respond(results)
   for (const [index, local] of partitions.entries()) {
     if (index > 0) yield
-    runTask(scope, writeOne(context, request, local, writes[index]!, transactionOf), (result) => {
+    const write = writes[index]!
+    const header = refusals?.get(write.batch) ?? validated(write.batch, transactionOf !== undefined)
+    runTask(scope, writeOne(context, request, local, write, header, transactionOf), (result) => {
       results[index] = result
       open -= 1
       if (open === 0) request.respond(results)
@@ -115,9 +152,9 @@ function* writeOne(
   request: Request,
   local: LocalPartition | number,
   write: KafkaWrite,
+  header: BatchHeader | QuorateError,
   transactionOf: TransactionOf | undefined,
 ): Task<KafkaWritten> {
-  const header = validated(write.batch, transactionOf !== undefined)
   if (header instanceof QuorateError)
     return typeof local === 'number' ? failed(local) : refused(header)
   const resumption = noteArrival(request.caller, write, header) ? 'anywhere' : 'in-sequence'

@@ -73,7 +73,7 @@ export class TimestampReader {
       return undefined
     // If `decompress` throws, it may have done the most work that it is allowed.
     this.inflatedBytes += inflatedBytesMax
-    const records = decompress(joinChunks(bytes), compression, inflatedBytesMax)
+    const records = decompress(joinChunks(bytes), compression, inflatedBytesMax, 1)
     this.inflatedBytes -= inflatedBytesMax - records.byteLength
     return records
   }

@@ -3,7 +3,7 @@ import { simulatedEpochMs } from '@quorate/actors/testing'
 import { dataFolder } from '@quorate/laboratory/simulator/cluster/simulated-node'
 import { damageableFiles } from '@quorate/laboratory/simulator/devices/damageable-files'
 import type { DiskDamage } from '@quorate/laboratory/simulator/devices/simulated-damage'
-import { batchHeaderBytes, chunksOf } from '@quorate/protocol'
+import { apiSubject, batchHeaderBytes, chunksOf, encodeWriteRequest } from '@quorate/protocol'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { restore, salvageAll } from '../../../../backup/test/restore-rig.ts'
@@ -166,7 +166,13 @@ test('a batch that cannot be decoded is found by exactly the searches that its h
   const rig = new TimestampRig()
   const broken = timestampedBatch({ timestamps: [20, 30], compression: 'gzip' })
   rig.write({ timestamps: [10] })
-  rig.kafka.produce('t', chunksOf(withAttributes(broken.fill(7, batchHeaderBytes), 1)))
+  // Only the door for native producers stores such a batch.
+  const { native } = rig
+  const batch = chunksOf(withAttributes(broken.fill(7, batchHeaderBytes), 1))
+  const write = encodeWriteRequest([
+    { topicId: native.call('route', 't').topicId, partition: 0, batch },
+  ])
+  native.wait(native.ask(apiSubject('write', undefined), write))
   rig.write({ timestamps: [40] })
   expect([10, 31, -3].map((at) => rig.at(at).offset)).toEqual([0, 3, 3])
   expect(rig.kafka.offsetAt('t', 25)).toMatchObject({ errorCode: 0, offset: 1, timestamp: 20 })
