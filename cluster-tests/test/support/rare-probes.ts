@@ -6,6 +6,7 @@ const rare: ReadonlySet<ProbeName> = new Set<ProbeName>([
   // Nobody asks for metrics under the faults of a plan: node/test/node/background.test.ts does.
   'background.metrics',
   'client.redirected',
+  'compaction.whole-batch',
   'compaction.yielded-to-group',
   'held.ended-while-copied',
   // Only plans with small tables fill them: test/full/small-tables.test.ts has them.

@@ -21,6 +21,7 @@ const alarming: ReadonlySet<string> = new Set([
   'retention.failed',
   'compaction.failed',
   'compaction.stopped',
+  'compaction.malformed-batch',
   'replication.damaged-message',
   'disk.stalled',
   'group.dead-letters-wait',

@@ -55,6 +55,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   The result of a resent `write` between nodes has the flag `duplicate`.
  *   Cursor entries have the change `sparse`, after which a cursor's rows list the offsets that lie far apart.
  *   A log-start entry may have `thinTo`.
+ *   The packed records of a `keep` change may include whole batches.
  *   An index block marks a run that has holes.
  *   A data directory has the file `last-start`.
  *   Nodes exchange the items `nodeHeartbeat` and `nodeHeartbeatReply`, which let idle shards rest. A follower's

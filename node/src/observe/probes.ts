@@ -75,6 +75,8 @@ export const nodeProbes = {
     'storage.hole-filled': 'lost entries are on disk again, or could be read after all',
   },
   provoke: {
+    'compaction.whole-batch':
+      'a pass compresses a survivor as if it were too large without compression',
     ...raftProbes.provoke,
     ...actorProbes.provoke,
     'replica.completion-later': 'a storage completion reaches the Raft core one turn later',

@@ -31,6 +31,14 @@ test('a busy topic stays small, and its survivors keep their offsets, timestamps
   expect(rig.read(0, 1)).toEqual(rows)
 })
 
+test('a search counts only survivors among the records that it has left', () => {
+  const rig = new TableRig(1, { segmentMs: 1000 })
+  rig.churn(30)
+  rig.cluster.pass(20_000)
+  const page = rig.client.call('read', 'table', { contains: '29', limit: 1, order: 'newest' })
+  expect(page.remaining).toBeLessThanOrEqual(10)
+})
+
 test('every kind of read skips the removed records', () => {
   const rig = new TableRig()
   rig.write([
@@ -201,8 +209,8 @@ test('a partition with more keys than the map holds is compacted in several pass
   expect(rig.read()).toEqual(rig.latest())
 })
 
-test('a record that is too large without compression stops compaction until it is replaced', () => {
-  const rig = new TableRig(1, { segmentMs: 1000 })
+test('below feature level 8, a record that is too large without compression stops compaction until it is replaced', () => {
+  const rig = new TableRig(1, { segmentMs: 1000 }, 'table', { level: 7, levelMax: 7 })
   rig.write(
     [
       ['a', '1'],
@@ -225,8 +233,8 @@ test('a record that is too large without compression stops compaction until it i
   expect(rig.state().retentionHeldBy).toBeUndefined()
 })
 
-test('a batch that cannot be decoded is reported once, and stops compaction until retention deletes it', () => {
-  const rig = new TableRig(1, { segmentMs: 1000 })
+test('below feature level 8, a batch that cannot be decoded is reported once, and stops compaction until retention deletes it', () => {
+  const rig = new TableRig(1, { segmentMs: 1000 }, 'table', { level: 7, levelMax: 7 })
   rig.write([
     ['a', '1'],
     ['a', '2'],

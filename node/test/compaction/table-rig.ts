@@ -14,7 +14,7 @@ import {
 import { expect, onTestFinished } from 'vitest'
 import { jsonBytes } from '../handlers/fake-node.ts'
 import { type TestClient, writeResults } from '../node/client.ts'
-import { TestCluster } from '../node/cluster.ts'
+import { TestCluster, type TestClusterOptions } from '../node/cluster.ts'
 
 export interface Row {
   readonly offset: number
@@ -36,8 +36,8 @@ export class TableRig {
   readonly written: Row[] = []
   #leader: TestClient | undefined
 
-  constructor(nodes = 1, options: object = {}, seed = 'table') {
-    this.cluster = TestCluster.ready(seed, nodes, { kafka: true })
+  constructor(nodes = 1, options: object = {}, seed = 'table', cluster: TestClusterOptions = {}) {
+    this.cluster = TestCluster.ready(seed, nodes, { kafka: true, ...cluster })
     onTestFinished(() => {
       expect(this.cluster.defects).toEqual([])
       expect(this.events('compaction.failed')).toEqual([])

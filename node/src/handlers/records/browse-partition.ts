@@ -84,11 +84,11 @@ export class PartitionWalk {
     return this.#walk.backwards ? this.position <= this.#end : this.position >= this.#end
   }
 
-  /** The number of records that the walk has not passed, including those that compaction has removed. */
+  /** The number of records that the walk has not passed. */
   get remaining(): number {
     if (this.ended) return 0
     const ends = [this.position, this.#end]
-    return this.#log.gaps.recordsBetween(Math.min(...ends), Math.max(...ends))
+    return this.#log.recordsBetween(Math.min(...ends), Math.max(...ends))
   }
 
   /** True if the current batch is decoded, so that `seek` can continue in it. */

@@ -333,7 +333,7 @@ export class CompactionService implements LeaderService, Compactor {
     }
     const { level } = this.#dependencies
     const pass = new CompactionPass(
-      { leadership: this.#contextOf(run), probe, level, keep, read },
+      { leadership: this.#contextOf(run), probe, level, event, keep, read },
       map,
     )
     yield* pass.extendMap(mappable.offset)

@@ -1,28 +1,35 @@
 // Carries out the two steps of a compaction pass: reading the log to extend the key map, and copying the survivors that
 // the plan selects. Both steps are tasks, which compaction-service.ts runs inside the partition actor.
 
-import { allocate, batchHeaderBytes } from '@quorate/protocol'
-import { maxKafkaBatchBytes } from '@quorate/protocol/private'
+import { allocate, type WalkedBatch } from '@quorate/protocol'
 import { resultOf, type Task, waitFor } from '../../api/task.ts'
 import { type ClusterLevel, sizeLevel } from '../../limits/level.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
+import type { TellEvent } from '../../replication/replica-events.ts'
 import { type StoredBatch, storedBatchesOf } from '../../storage/log/compound-entry.ts'
 import { readRange } from '../leader/kept-reads.ts'
 import type { Obstacle } from '../leader/leader-service.ts'
-import { type LogReading, type ReadyBatch, readEntries, walkBatch } from '../leader/log-reads.ts'
-import { packedBytesOf, type RawRecord, rawRecordsOf } from '../leader/packed-records.ts'
+import { type LogReading, readEntries } from '../leader/log-reads.ts'
+import {
+  packedBytesOf,
+  type RawRecord,
+  rawRecordsOf,
+  wholeBatchRecord,
+} from '../leader/packed-records.ts'
 import type { KeepChange } from '../parts/keep-change.ts'
 import { type KeptRange, kept } from '../parts/kept.ts'
 import { firstThat } from '../tables/first-that.ts'
 import type { KeyMap } from './key-map.ts'
 import { hasExpired, type PassFacts, type PassPlan } from './pass-plan.ts'
 import { RangeBuilder, type Survivors } from './range-builder.ts'
+import { asWholeBatch, needsWholeBatch } from './whole-batches.ts'
 
 export interface PassDependencies {
   /** Its `runLater` and `runPaced` drop their callbacks once the work has been abandoned. */
   readonly leadership: LogReading
   readonly probe: NodeProbe
   readonly level: Pick<ClusterLevel, 'has'>
+  readonly event: TellEvent
   /** Proposes a change, and returns once it has been copied into the log and there is room for another. */
   keep(change: KeepChange): Task
   /** Called with the size of each read. */
@@ -32,10 +39,12 @@ export interface PassDependencies {
 const readBytes = 1024 * 1024
 /** The number of records that are examined before the event loop may get a turn. */
 const stepRecords = 2048
-/**
- * The largest key, value and headers that fit into a batch. The record's length, attributes and deltas take 6 bytes.
- */
-const contentBytesMax = maxKafkaBatchBytes - batchHeaderBytes - 6
+
+/** The batch from which a walk has taken some records. */
+interface Source extends StoredBatch {
+  /** What a pass does with the batch if it is malformed: it corrects the offset deltas, or keeps the batch as it is. */
+  readonly remedy: 'renumbered' | 'unchanged' | undefined
+}
 
 export class CompactionPass {
   /** The record at which the pass has stopped early, if any. The map must then be discarded. */
@@ -101,27 +110,50 @@ export class CompactionPass {
     const visit = function* (
       this: CompactionPass,
       records: readonly RawRecord[],
+      source: Source,
     ): Task<number | undefined> {
       const { rolls, lastRoll } = machine
       const roll = rolls[firstThat(rolls, ({ offset }) => offset > records[0]!.offset)] ?? lastRoll
       const recordsTimeMs = Math.max(0, roll.recordsTimeMs - machine.part(kept).jumpsMs)
-      for (const record of records) {
-        if (!survives(record)) continue
-        if (record.contentTo - record.contentFrom > contentBytesMax) {
-          const reason = 'its record is too large without compression'
-          this.obstacle = { offset: record.offset, reason }
-          return record.offset
-        }
+      for (const original of records) {
+        if (!survives(original)) continue
+        const record = this.#needsWhole(original) ? yield* this.#whole(original, source) : original
+        if (record === undefined) return original.offset
         const one = { from: coveredTo, to: record.offset + 1, records: [record], recordsTimeMs }
         yield* this.#add(builder, one)
         coveredTo = one.to
       }
+      const { baseOffset: offset, nextOffset, remedy } = source
+      if (remedy !== undefined && records.at(-1)!.offset === nextOffset - 1)
+        this.#dependencies.event('compaction.malformed-batch', { offset, nextOffset, remedy })
       return undefined
     }
     const reached = yield* this.#walk(this.#map.from, to, visit.bind(this))
     if (reached > coveredTo)
       yield* this.#add(builder, { from: coveredTo, to: reached, records: [], recordsTimeMs: 0 })
     this.#map.from = reached
+  }
+
+  #needsWhole(record: RawRecord): boolean {
+    if (record.batchFrom >= 0) return false
+    const { level, probe } = this.#dependencies
+    return (
+      needsWholeBatch(record) || (level.has(sizeLevel) && probe.provoke('compaction.whole-batch'))
+    )
+  }
+
+  /** Returns a survivor as a whole batch. If that is not possible, it sets `obstacle`. */
+  *#whole(record: RawRecord, source: Source): Task<RawRecord | undefined> {
+    // The stored batch of a renumbered record is malformed, so readers must not get it.
+    const whole = this.#dependencies.level.has(sizeLevel)
+      ? yield* asWholeBatch(this.#leadership, record, source.payload, source.remedy === undefined)
+      : undefined
+    if (whole === undefined)
+      this.obstacle = {
+        offset: record.offset,
+        reason: 'its record is too large without compression',
+      }
+    return whole
   }
 
   *#add(builder: RangeBuilder, survivors: Survivors): Task {
@@ -148,7 +180,7 @@ export class CompactionPass {
   *#walk(
     from: number,
     to: number,
-    visit: (records: readonly RawRecord[]) => Task<number | undefined>,
+    visit: (records: readonly RawRecord[], source: Source) => Task<number | undefined>,
   ): Task<number> {
     const leadership = this.#leadership
     const { gaps } = leadership.machine
@@ -157,15 +189,27 @@ export class CompactionPass {
       for (const batch of yield* this.#readBatches(offset)) {
         offset = Math.max(offset, batch.baseOffset)
         if (offset >= to) break
-        const { records } = yield* waitFor<ReadyBatch>((done) => walkBatch(leadership, batch, done))
+        const valid = yield* this.#decode(batch, false)
+        const records = valid ?? (yield* this.#decode(batch, true))
         if (records === undefined) {
-          this.obstacle = { offset, reason: 'its batch cannot be decoded' }
-          return offset
+          if (!this.#dependencies.level.has(sizeLevel)) {
+            this.obstacle = { offset, reason: 'its batch cannot be decoded' }
+            return offset
+          }
+          // The batch has no known key, so it always survives. Some other reader may be able to decode it.
+          const whole = wholeBatchRecord(batch.payload, batch.appendTimeMs)
+          if (batch.nextOffset > to) return offset
+          if ((yield* visit([whole], { ...batch, remedy: 'unchanged' })) !== undefined)
+            return offset
+          offset = batch.nextOffset
+          continue
         }
+        const source: Source = { ...batch, remedy: valid === undefined ? 'renumbered' : undefined }
         const end = Math.min(to, batch.nextOffset)
         while (offset < end) {
           const stepEnd = Math.min(end, offset + stepRecords)
-          const stoppedAt = yield* visit(rawRecordsOf(records, batch.appendTimeMs, offset, stepEnd))
+          const some = rawRecordsOf(records, batch.appendTimeMs, offset, stepEnd)
+          const stoppedAt = yield* visit(some, source)
           if (stoppedAt !== undefined) return stoppedAt
           offset = stepEnd
           if (offset < end) yield* waitFor((resume) => leadership.runPaced(resume))
@@ -174,6 +218,14 @@ export class CompactionPass {
       offset = gaps.after(offset)
     }
     return to
+  }
+
+  #decode({ payload }: StoredBatch, ignoresDeltas: boolean): Task<WalkedBatch | undefined> {
+    const leadership = this.#leadership
+    const later = (run: () => void): void => leadership.runLater(() => leadership.runPaced(run))
+    return waitFor((done) =>
+      leadership.runPaced(() => leadership.decoder.decode(payload, later, done, ignoresDeltas)),
+    )
   }
 
   #readBatches(offset: number): Task<StoredBatch[]> {

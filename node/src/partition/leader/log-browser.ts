@@ -30,6 +30,17 @@ export class LogBrowser {
     return this.#leadership.machine.part(kept).end
   }
 
+  /** Counts the records from `from` up to `to`. It counts all survivors of a range that these offsets only overlap. */
+  recordsBetween(from: number, to: number): number {
+    const { compactedTo, gaps } = this
+    const coveredTo = Math.min(to, compactedTo)
+    const survivors = this.#leadership.machine.part(kept).recordsBetween(from, coveredTo)
+    return (
+      Math.min(survivors, gaps.recordsBetween(from, coveredTo)) +
+      gaps.recordsBetween(Math.max(from, compactedTo), to)
+    )
+  }
+
   get gaps(): OffsetGaps {
     return this.#leadership.machine.gaps
   }

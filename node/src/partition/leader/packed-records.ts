@@ -4,11 +4,23 @@
 //
 //   packed  = *(offset-delta:varlong stored-delta:varlong timestamp:varlong kept-time:varlong length:varint content)
 //   content = key value header-count *header                    ; as in a record batch
+//           / key tombstone:varint(-1 or 0) batch               ; if `length` is negated, which needs feature level 8
 //
 // `stored` is the original append time, and `timestamp` is relative to it. `kept-time` is 0 unless the record is a
-// tombstone.
-import { allocate, batchHeaderBytes, chunksOf, type WalkedBatch } from '@quorate/protocol'
+// tombstone. The second form of `content` is a *whole batch*, which readers get as it is. It holds either one record that
+// is too large without compression, or records that cannot be decoded.
 import {
+  allocate,
+  batchHeaderBytes,
+  type Chunks,
+  type Compression,
+  chunksOf,
+  joinChunks,
+  readBatchHeader,
+  type WalkedBatch,
+} from '@quorate/protocol'
+import {
+  compressionNumber,
   sealBatch,
   skipField,
   VarintReader,
@@ -38,6 +50,8 @@ export interface RawRecord extends KeyedRecord {
   readonly storedMs: number
   /** The steady time (see `Kept.jumpsMs`) at which a pass first copied this tombstone. Otherwise it is 0. */
   readonly keptMs: number
+  /** The position at which a whole batch begins in the content, or -1. `offset` is then the batch's last offset. */
+  readonly batchFrom: number
 }
 
 /** The usual size of a packed record's fields before its content. */
@@ -56,11 +70,13 @@ function readContent(
   timestampMs: number,
   storedMs: number,
   keptMs: number,
+  isWholeBatch = false,
 ): RawRecord {
   const { bytes, position: contentFrom } = reader
   const keyFrom = skipField(reader)
   const keyTo = reader.position
-  const isTombstone = keyFrom >= 0 && reader.varint() === -1
+  const isTombstone = reader.varint() === -1 && keyFrom >= 0
+  const batchFrom = isWholeBatch ? reader.position : -1
   reader.position = contentTo
   return {
     offset,
@@ -73,7 +89,46 @@ function readContent(
     timestampMs,
     storedMs,
     keptMs,
+    batchFrom,
   }
+}
+
+/** Returns the survivor that stands for a whole batch. `record` is the batch's only record, if it can be decoded. */
+export function wholeBatchRecord(batch: Chunks, storedMs: number, record?: RawRecord): RawRecord {
+  const { baseOffset, lastOffsetDelta, maxTimestampMs } = readBatchHeader(batch)
+  const keyField = record?.bytes.subarray(record.contentFrom, record.keyTo) ?? nullField
+  const valueField = record?.isTombstone ? nullField : emptyField
+  const bytes = joinChunks(chunksOf(keyField, valueField, ...batch.pieces))
+  const highestMs = record?.timestampMs ?? maxTimestampMs
+  const timestampMs = isPackable(highestMs, storedMs) ? highestMs : -1
+  const offset = baseOffset + lastOffsetDelta
+  return readContent(new VarintReader(bytes), bytes.length, offset, timestampMs, storedMs, 0, true)
+}
+
+const [nullField, emptyField] = [Uint8Array.of(1), Uint8Array.of(0)]
+
+/** Returns false for the few timestamps that are too far from the append time to be stored relative to it. */
+export function isPackable(timestampMs: number, storedMs: number): boolean {
+  return Number.isSafeInteger(timestampMs - storedMs)
+}
+
+/** Returns a record as the only one of a batch, before compression. Its content is not copied. */
+export function aloneInBatch(record: RawRecord): Chunks {
+  const head = allocate(recordHeadBytesMax)
+  const headBytes = writeHead(head, 0, record, record)
+  const content = record.bytes.subarray(record.contentFrom, record.contentTo)
+  return chunksOf(head.subarray(0, headBytes), content)
+}
+
+/** Returns the batch whose records are the compressed result of `aloneInBatch`. */
+export function compressedBatchOf(
+  record: RawRecord,
+  compression: Compression,
+  compressed: Uint8Array,
+): Chunks {
+  const bytes = allocate(batchHeaderBytes + compressed.byteLength)
+  bytes.set(compressed, batchHeaderBytes)
+  return sealed(bytes, [record], compression).payload
 }
 
 /** Returns the records of a decoded batch with the offsets from `from` up to `to`. */
@@ -105,8 +160,9 @@ export function unpackRecords(packed: Uint8Array): RawRecord[] {
     storedMs += reader.varlong()
     const timestampMs = storedMs + reader.varlong()
     const keptMs = reader.varlong()
-    const contentTo = reader.varint() + reader.position
-    records.push(readContent(reader, contentTo, offset, timestampMs, storedMs, keptMs))
+    const length = reader.varint()
+    const contentTo = reader.position + Math.abs(length)
+    records.push(readContent(reader, contentTo, offset, timestampMs, storedMs, keptMs, length < 0))
   }
   return records
 }
@@ -128,7 +184,7 @@ export class RecordPacker {
     at = writeVarlong(bytes, at, storedMs - this.#storedMs)
     at = writeVarlong(bytes, at, timestampMs - storedMs)
     at = writeVarlong(bytes, at, keptMs)
-    at = writeVarint(bytes, at, contentTo - contentFrom)
+    at = writeVarint(bytes, at, (record.batchFrom < 0 ? 1 : -1) * (contentTo - contentFrom))
     bytes.set(record.bytes.subarray(contentFrom, contentTo), at)
     this.#byteLength = at + contentTo - contentFrom
     this.#offset = offset
@@ -155,36 +211,49 @@ export class RecordPacker {
 }
 
 /**
- * Builds uncompressed batches without a producer, one for each run of adjacent records that were appended together. It
- * stops after the batch that reaches `bytesMax`.
+ * Builds uncompressed batches without a producer, one for each run of adjacent records that were appended together. A
+ * whole batch is returned as it is, without a copy. It stops after the batch that reaches `bytesMax`.
  */
 export function batchesOfRecords(records: readonly RawRecord[], bytesMax: number): StoredBatch[] {
   const runs: { readonly records: RawRecord[]; byteLength: number }[] = []
-  let totalBytes = 0
+  let [builtBytes, wholeBytes] = [0, 0]
   for (const record of records) {
     let run = runs.at(-1)
     if (run === undefined || !continues(run.records, record)) {
-      if (totalBytes >= bytesMax && run !== undefined) break
-      run = { records: [], byteLength: batchHeaderBytes }
+      if (builtBytes + wholeBytes >= bytesMax && run !== undefined) break
+      run = { records: [], byteLength: record.batchFrom < 0 ? batchHeaderBytes : 0 }
       runs.push(run)
-      totalBytes += batchHeaderBytes
+      builtBytes += run.byteLength
     }
     run.records.push(record)
+    if (record.batchFrom >= 0) {
+      wholeBytes += record.contentTo - record.batchFrom
+      continue
+    }
     const bodyBytes = bodyBytesOf(record, run.records[0]!)
     run.byteLength += varintByteLength(bodyBytes) + bodyBytes
-    totalBytes += varintByteLength(bodyBytes) + bodyBytes
+    builtBytes += varintByteLength(bodyBytes) + bodyBytes
   }
-  const buffer = allocate(totalBytes)
+  const buffer = allocate(builtBytes)
   let position = 0
   return runs.map((run) => {
+    if (run.byteLength === 0) return wholeBatchOf(run.records[0]!)
     position += run.byteLength
     return writeBatch(buffer.subarray(position - run.byteLength, position), run.records)
   })
 }
 
+function wholeBatchOf({ bytes, batchFrom, contentTo, offset, storedMs }: RawRecord): StoredBatch {
+  const payload = chunksOf(bytes.subarray(batchFrom, contentTo))
+  const { baseOffset } = readBatchHeader(payload)
+  return { baseOffset, nextOffset: offset + 1, payload, appendTimeMs: storedMs }
+}
+
 function continues(run: readonly RawRecord[], record: RawRecord): boolean {
-  const { offset, storedMs, timestampMs } = run[0]!
+  const { offset, storedMs, timestampMs, batchFrom } = run[0]!
   return (
+    batchFrom < 0 &&
+    record.batchFrom < 0 &&
     record.offset === offset + run.length &&
     record.storedMs === storedMs &&
     Number.isSafeInteger(record.timestampMs - timestampMs)
@@ -198,24 +267,41 @@ function bodyBytesOf(record: RawRecord, first: RawRecord): number {
   return 1 + deltaBytes + record.contentTo - record.contentFrom
 }
 
+/** The largest size of a record's length, attributes and deltas in a batch. */
+const recordHeadBytesMax = 5 + 1 + 8 + 5
+
+/** Writes the fields that precede a record's content in a batch, and returns the position after them. */
+function writeHead(bytes: Uint8Array, from: number, record: RawRecord, first: RawRecord): number {
+  let at = writeVarint(bytes, from, bodyBytesOf(record, first))
+  bytes[at] = 0
+  at = writeVarlong(bytes, at + 1, record.timestampMs - first.timestampMs)
+  return writeVarint(bytes, at, record.offset - first.offset)
+}
+
 function writeBatch(bytes: Uint8Array, records: readonly RawRecord[]): StoredBatch {
-  const first = records[0]!
   let at = batchHeaderBytes
-  let maxTimestampMs = first.timestampMs
   for (const record of records) {
-    at = writeVarint(bytes, at, bodyBytesOf(record, first))
-    bytes[at] = 0
-    at = writeVarlong(bytes, at + 1, record.timestampMs - first.timestampMs)
-    at = writeVarint(bytes, at, record.offset - first.offset)
+    at = writeHead(bytes, at, record, records[0]!)
     bytes.set(record.bytes.subarray(record.contentFrom, record.contentTo), at)
     at += record.contentTo - record.contentFrom
-    maxTimestampMs = Math.max(maxTimestampMs, record.timestampMs)
   }
+  return sealed(bytes, records, 'none')
+}
+
+/** Writes the header and the CRC of a batch whose records are in place. */
+function sealed(
+  bytes: Uint8Array,
+  records: readonly RawRecord[],
+  compression: Compression,
+): StoredBatch {
+  const first = records[0]!
+  let maxTimestampMs = first.timestampMs
+  for (const { timestampMs } of records) maxTimestampMs = Math.max(maxTimestampMs, timestampMs)
   writeBatchHeader(bytes, {
     baseOffset: first.offset,
     byteLength: bytes.byteLength,
     leaderEpoch: -1,
-    attributes: 0,
+    attributes: compressionNumber(compression),
     lastOffsetDelta: records.length - 1,
     baseTimestampMs: first.timestampMs,
     maxTimestampMs,

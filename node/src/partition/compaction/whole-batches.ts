@@ -1,0 +1,52 @@
+// Compresses the survivors that do not fit into an uncompressed batch. Each becomes the only record of a whole batch
+// (../leader/packed-records.ts), so that a newer record can still replace it.
+
+import { batchHeaderBytes, type Chunks, type Compression, readBatchHeader } from '@quorate/protocol'
+import { maxKafkaBatchBytes } from '@quorate/protocol/private'
+import { type Task, waitFor } from '../../api/task.ts'
+import type { LogReading } from '../leader/log-reads.ts'
+import {
+  aloneInBatch,
+  compressedBatchOf,
+  isPackable,
+  type RawRecord,
+  wholeBatchRecord,
+} from '../leader/packed-records.ts'
+
+/**
+ * The largest key, value and headers that fit into a batch. The record's length, attributes and deltas take 6 bytes.
+ */
+const contentBytesMax = maxKafkaBatchBytes - batchHeaderBytes - 6
+/** The key is also stored beside the batch, and both must fit into one frame between nodes. */
+const keyBytesMax = 32 * 1024
+
+export function needsWholeBatch(record: RawRecord): boolean {
+  const { contentFrom, contentTo, timestampMs, storedMs } = record
+  return contentTo - contentFrom > contentBytesMax || !isPackable(timestampMs, storedMs)
+}
+
+/** Returns a record of the batch `source` as a whole batch, or undefined if no batch can hold it. */
+export function* asWholeBatch(
+  { decoder, runLater }: LogReading,
+  record: RawRecord,
+  source: Chunks,
+  isSourceValid: boolean,
+): Task<RawRecord | undefined> {
+  if (record.keyTo - record.contentFrom > keyBytesMax) return undefined
+  const { recordCount, compression: original } = readBatchHeader(source)
+  if (recordCount === 1 && isSourceValid) return wholeBatchRecord(source, record.storedMs, record)
+  // Every client can read gzip, so zstd is used only if the producer has chosen it, or if gzip is not enough.
+  const compressions: Compression[] = original === 'zstd' ? ['zstd', 'gzip'] : ['gzip', 'zstd']
+  for (const compression of compressions) {
+    const bytes = yield* waitFor<Uint8Array | undefined>((resume) =>
+      decoder.deflate(aloneInBatch(record), compression, (bytes) => runLater(() => resume(bytes))),
+    )
+    if (bytes !== undefined && batchHeaderBytes + bytes.byteLength <= maxKafkaBatchBytes)
+      return wholeBatchRecord(
+        compressedBatchOf(record, compression, bytes),
+        record.storedMs,
+        record,
+      )
+  }
+  return undefined
+}
