@@ -1,3 +1,4 @@
+import { decodeHeaders, storedForm } from '@quorate/protocol/private'
 import { describe, expect, test } from 'vitest'
 import { UsageError } from '../src/common/errors.ts'
 import { jsonLine, keyedLine } from '../src/records/consume.ts'
@@ -126,6 +127,23 @@ describe('a line', () => {
     expect(Object.keys(none.options)).toEqual(['headers'])
   })
 
+  test('with a headerList still takes changes from headers and --header, and loses its expiry', () => {
+    const pairs = ['a=1', 'removed=1', 'a=2', 'edited=1', 'edited=2', 'q-expires-at=5', 'flag=1']
+    const line = JSON.stringify({
+      ...{ offset: 0, value: 'v' },
+      headers: { a: '2', edited: '3', 'q-expires-at': '5', flag: '1' },
+      headerList: pairs.map((pair) => ({ key: pair.split('=')[0], value: pair.split('=')[1] })),
+    })
+    const { options } = read(line, { input: 'jsonl', header: ['flag=2'] })!
+    const [encoded] = Reflect.get(options, storedForm).headers
+    expect(decodeHeaders(encoded).map(({ key, value }) => `${key}=${text(value!)}`)).toEqual([
+      'a=1',
+      'a=2',
+      'edited=3',
+      'flag=2',
+    ])
+  })
+
   test('of JSON may have fields of its own', () => {
     const found = read('{"value":"a","id":7,"type":"x"}', { input: 'jsonl' })
     expect(found).toEqual({ value: Buffer.from('a'), options: {} })
@@ -159,7 +177,13 @@ describe('a line', () => {
     ['{"value":"a","timestamp":"5"}', 'or whole milliseconds since 1970, but is the string "5"'],
     ['{"value":"a","timestamp":"2026-02-30"}', 'the string "2026-02-30"'],
     ['{"value":"a","timestamp":1765000000.25}', 'but is 1765000000.25'],
-    ['{"value":"a","timestamp":-1}', 'but is -1'],
+    ['{"value":"a","timestamp":1e16}', 'but is 10000000000000000'],
+    ['{"value":"a","headerList":{}}', 'headerList must be an array'],
+    ['{"value":"a","headerList":[{"value":"a"}]}', 'headerList[0]: expected an object such as'],
+    [
+      '{"value":"a","headersEncoded":"AA=="}',
+      'headersEncoded is not as consume -o jsonl prints it',
+    ],
     ['{"value":"a","timestamp":true}', 'but is true'],
   ])('of JSON that is no record is refused: %s', (line, words) => {
     expect(() => read(line, { input: 'jsonl' })).toThrow(words)

@@ -17,7 +17,13 @@ import { utf8Text } from '@quorate/node/text/encoding'
 import { SearchText } from '@quorate/node/text/record-search'
 import { counted } from '@quorate/node/text/units'
 import { QuorateError, subjectMatches } from '@quorate/protocol'
-import { binaryHeaders, hasWildcard, keepSettings, OffsetGaps } from '@quorate/protocol/private'
+import {
+  binaryHeaders,
+  hasWildcard,
+  keepSettings,
+  type StoredForm,
+  storedForm,
+} from '@quorate/protocol/private'
 import {
   checkGroup,
   checkText,
@@ -27,11 +33,14 @@ import {
 } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { confirmByName } from '../common/confirm.ts'
-import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
+import { type ClientOptions, interruption, targetFlags, withClient } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
 import { Output, whenReaderGoes } from '../common/output.ts'
-import { onReaderGone } from './reader-watch.ts'
+import { encodedIfLarge, isExact, storedHeadersOf } from './header-list.ts'
+import { startsOfLast } from './last-records.ts'
+import { isPiped, onReaderGone } from './reader-watch.ts'
 import { separatorBytes } from './record-line.ts'
+import { TakenRecords } from './taken-records.ts'
 
 interface ConsumeOptions extends ClientOptions, PositionOptions {
   readonly output: 'raw' | 'jsonl'
@@ -94,9 +103,9 @@ async function runConsume(name: string, options: ConsumeOptions): Promise<void> 
       options,
       async (client) => {
         let count = 0
-        const start = await withLastRecords(client, name, options.from, position)
-        for await (const record of client.stream(source, { ...start, signal })) {
-          if (text?.isInRecord(record.value, record.rawHeaders) === false) continue
+        const start = await withLastRecords(client, source, options.from, { ...position, signal })
+        for await (const record of client.stream(source, start)) {
+          if (text?.isInRecord(record.value, rawHeadersOf(record)) === false) continue
           await output.add(print(record))
           count += 1
           if (count >= max) break
@@ -153,20 +162,44 @@ export function jsonLine(
   name: string,
   record: Omit<BytesRecord, 'topic' | 'rawHeaders'> & Partial<Pick<BytesRecord, 'rawHeaders'>>,
 ): Uint8Array {
-  const { partition, offset, timestamp, keyBytes, headers, rawHeaders = [], value } = record
-  const coded = binaryHeaders(rawHeaders)
+  const { partition, offset, timestamp, keyBytes, value } = record
   const body = {
     topic: name,
     partition,
     offset,
-    // A producer can set a timestamp that is outside the range of Date.
-    timestamp: Number.isNaN(timestamp.getTime()) ? null : timestamp.toISOString(),
+    // A producer can set a timestamp that is outside the range of Date, which is then printed as a number.
+    timestamp: storedFormOf(timestamp)?.timestampMs ?? timestamp.toJSON(),
     ...textOrBase64('key', keyBytes),
-    headers,
-    ...(coded.length === 0 ? {} : { headersBase64: codedHeaders(coded) }),
+    ...headerFields(record),
     ...textOrBase64('value', value),
   }
   return Buffer.from(`${printableJson(JSON.stringify(body))}\n`)
+}
+
+type WithHeaders = Pick<BytesRecord, 'headers'> & Partial<Pick<BytesRecord, 'rawHeaders'>>
+
+function storedFormOf(read: object): StoredForm | undefined {
+  return (read as { readonly [storedForm]?: StoredForm })[storedForm]
+}
+
+/** Returns a record's headers. If it has millions, they stay encoded. */
+function rawHeadersOf(record: WithHeaders): readonly RecordHeader[] {
+  return storedFormOf(record)?.headers ?? record.rawHeaders ?? []
+}
+
+function headerFields(record: WithHeaders): object {
+  const raw = rawHeadersOf(record)
+  const encoded = encodedIfLarge(raw)
+  if (encoded !== undefined) return { headersEncoded: base64(encoded.value) }
+  const { headers } = record
+  const coded = binaryHeaders(raw)
+  const fields = { headers, ...(coded.length === 0 ? {} : { headersBase64: codedHeaders(coded) }) }
+  if (isExact(headers, raw)) return fields
+  const headerList = storedHeadersOf(raw).map(({ name, value }) => ({
+    ...textOrBase64('key', name),
+    ...textOrBase64('value', value),
+  }))
+  return { ...fields, headerList }
 }
 
 function codedHeaders(headers: readonly RecordHeader[]): Record<string, string> {
@@ -174,13 +207,24 @@ function codedHeaders(headers: readonly RecordHeader[]): Record<string, string> 
 }
 
 function base64(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString('base64')
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64')
 }
 
 function textOrBase64(name: string, bytes: Uint8Array | null): Record<string, string | null> {
   if (bytes === null) return { [name]: null }
-  const text = utf8Text(bytes)
+  const text = growsTooMuch(bytes) ? undefined : utf8Text(bytes)
   return text === undefined ? { [`${name}Base64`]: base64(bytes) } : { [name]: text }
+}
+
+const escapedBytesMax = 8 * 1024 * 1024
+
+/** Returns true for a large field with so many control characters that it would take several times its size as JSON. */
+function growsTooMuch(bytes: Uint8Array): boolean {
+  if (bytes.length <= escapedBytesMax) return false
+  let controls = 0
+  for (let at = 0; at < bytes.length; at += 1)
+    if (bytes[at]! < 0x20 || bytes[at] === 0x7f) controls += 1
+  return controls > bytes.length / 8
 }
 
 interface PositionOptions {
@@ -232,37 +276,28 @@ function rangeOf(options: PositionOptions, nowMs: number): StreamOptions {
 
 /** Resolves `--from -10` to the offsets at which the stream starts. */
 async function withLastRecords(
-  client: Pick<Client, 'admin'>,
-  topic: string,
+  client: Client,
+  topic: Topic<never, unknown>,
   from: string,
-  options: StreamOptions,
+  options: StreamOptions & { readonly signal: AbortSignal },
 ): Promise<StreamOptions> {
   const count = lastRecords.exec(from)?.[1]
   if (count === undefined) return options
-  if (hasWildcard(topic) || options.key !== undefined) {
+  if (hasWildcard(topic.name) || options.key !== undefined) {
     throw new UsageError(
       `--from ${from} cannot be combined with a pattern or --key; give an age instead, such as --from -1h`,
     )
   }
-  const last = wholeNumber('--from -', count, 1)
-  const { partitions } = options
-  const of = partitions === undefined ? {} : { partitions }
-  const [earliest, latest] = await Promise.all([
-    client.admin.offsets(topic, { at: 'earliest', ...of }),
-    client.admin.offsets(topic, { at: 'latest', ...of }),
-  ])
-  const offsets = new Map(
-    latest.map(({ partition, offset, gaps }, index) => [
-      partition,
-      Math.max(earliest[index]!.offset, new OffsetGaps(gaps).back(offset, last)),
-    ]),
-  )
+  const { partitions, signal } = options
+  const of = partitions === undefined ? { signal } : { partitions, signal }
+  const offsets = await startsOfLast(client, topic, wholeNumber('--from -', count, 1), of)
   return { ...options, from: { offsets } }
 }
 
 interface MemberOptions extends ClientOptions, PositionOptions {
   readonly group: string
   readonly yes?: boolean
+  readonly max?: string
 }
 
 interface Printing {
@@ -292,6 +327,7 @@ async function consumeInGroup(
   whenReaderGoes(() => reader.abort())
   const unwatch = onReaderGone(() => reader.abort())
   const signal = AbortSignal.any([interrupted, reader.signal])
+  const taken = new TakenRecords()
   const print = (client: Client, known: readonly GroupDescription[]): Promise<number> => {
     const stream = client.stream(source, {
       ...{ group, from, signal, ...sharedSettings(known), [keepSettings]: true },
@@ -300,7 +336,7 @@ async function consumeInGroup(
       timeout: 'unlimited',
       ...(follow === true ? {} : { until: 'end' }),
     })
-    return printAll(stream, printing)
+    return printAll(stream, printing, taken)
   }
   const use = async (client: Client): Promise<void> => {
     const known = await registered(client, group, source.name, signal)
@@ -320,10 +356,17 @@ async function consumeInGroup(
     if (interrupted.aborted && follow !== true) process.exitCode = 1
   } finally {
     unwatch()
+    // The reader may also close the pipe after this command has ended, so only `--max` makes the note unnecessary.
+    const mayBeUnread = reader.signal.aborted || (options.max === undefined && isPiped())
+    if (mayBeUnread) process.stderr.write(taken.note(group, targetFlags(options)))
   }
 }
 
-async function printAll(stream: MessageStream<Uint8Array>, printing: Printing): Promise<number> {
+async function printAll(
+  stream: MessageStream<Uint8Array>,
+  printing: Printing,
+  taken: TakenRecords,
+): Promise<number> {
   const acks = new Set<Promise<unknown>>()
   let count = 0
   let lost = 0
@@ -333,6 +376,7 @@ async function printAll(stream: MessageStream<Uint8Array>, printing: Printing): 
       process.stdout.write(printing.print(message), ended),
     )
     if (failure) break
+    taken.add(message)
     const ack: Promise<unknown> = message
       .ack()
       .catch(() => {

@@ -4,8 +4,22 @@
 import type { SendOptions } from '@quorate/client'
 import { bytesOfBase64, utf8Text } from '@quorate/node/text/encoding'
 import { isJsonObject, mustBe, shownJson } from '@quorate/node/text/shown-json'
-import { expiryHeader, nearestName, originHeader, QuorateError } from '@quorate/protocol'
+import {
+  expiryHeader,
+  nearestName,
+  originHeader,
+  QuorateError,
+  type RecordHeader,
+} from '@quorate/protocol'
+import { separateHeaders, type StoredForm, storedForm } from '@quorate/protocol/private'
 import { timeOfText } from '../common/arguments.ts'
+import {
+  checkedHeaders,
+  encodeHeaders,
+  lastValuesOf,
+  type StoredHeader,
+  withChanges,
+} from './header-list.ts'
 import type { LineRecord } from './record-line.ts'
 
 /**
@@ -145,14 +159,15 @@ function plain(number: string): string {
 }
 
 type Fields = Readonly<Record<string, unknown>>
+type HeaderValues = NonNullable<SendOptions['headers']>
 type Wrong = (what: string) => QuorateError
 
 /**
  * Converts a parsed line in the format of `consume -o jsonl` into a record. Binary data comes as base64 in fields
  * such as `valueBase64`, and a `value` of null means a tombstone. Throws QUORATE_DECODE_FAILED if a field is missing,
- * invalid or misspelt.
+ * invalid or misspelt. The `added` headers replace those of the line that have their names.
  */
-export function recordOf(found: unknown, place: string): LineRecord {
+export function recordOf(found: unknown, place: string, added: HeaderValues = {}): LineRecord {
   const wrong = (what: string) => failure(`${place}: ${what}`)
   if (Array.isArray(found)) throw wrong(`expected an object, but found an array; ${arrayAdvice}`)
   if (!isJsonObject(found)) {
@@ -165,18 +180,37 @@ export function recordOf(found: unknown, place: string): LineRecord {
     throw wrong(`it has neither value nor valueBase64; ${wholeLines}`)
   }
   const key = bytesOf(found, 'key', wrong)
-  if (value === null && key === undefined)
+  const isEmpty = value === null && key === undefined
+  // `consume` prints a record that has neither with `"key":null`.
+  if (isEmpty && found['key'] !== null)
     throw wrong('value is null, which means a tombstone, but a tombstone needs a key')
-  const headers = headersIn(found, wrong)
-  const timestamp = timestampOf(found['timestamp'], wrong)
+  const listed = listedHeaders(found, wrong)
+  const headers = { ...headersIn(found, listed, wrong), ...added }
+  const timestampMs = timestampOf(found['timestamp'], wrong)
+  const stored: StoredForm = {
+    headers: listed ? exactHeaders(listed, headers) : encodedHeaders(found, headers, wrong),
+    timestampMs,
+  }
+  const isDate = timestampMs !== undefined && new Date(timestampMs).getTime() >= 0
+  const isCopy =
+    isEmpty ||
+    wasRead(found) ||
+    stored.headers !== undefined ||
+    (timestampMs !== undefined && !isDate)
   return {
     value,
     options: {
       ...(key === undefined ? {} : { key }),
-      ...(headers === undefined ? {} : { headers }),
-      ...(timestamp === undefined ? {} : { timestamp }),
+      ...(Object.keys(headers).length === 0 ? {} : { headers }),
+      ...(isDate && { timestamp: new Date(timestampMs) }),
+      ...(isCopy && { [storedForm]: stored }),
     },
   }
+}
+
+/** Returns true for a line that was read from a topic. */
+function wasRead(fields: Fields): boolean {
+  return given(fields['offset']) !== undefined
 }
 
 const wholeLines = 'to send each line as a value, leave out --input jsonl'
@@ -207,7 +241,7 @@ function bytesOf(fields: Fields, name: string, wrong: Wrong): Uint8Array | undef
 }
 
 /**
- * Treats null as absent. `consume` prints null for a missing key and for a timestamp out of range.
+ * Treats null as absent. `consume` prints null for a missing key.
  */
 function given(found: unknown): unknown {
   return found === null ? undefined : found
@@ -227,11 +261,15 @@ function decoded(found: unknown, name: string, wrong: Wrong): Uint8Array {
   return bytes
 }
 
-function headersIn(fields: Fields, wrong: Wrong): SendOptions['headers'] | undefined {
+function headersIn(
+  fields: Fields,
+  listed: readonly StoredHeader[] | undefined,
+  wrong: Wrong,
+): HeaderValues {
   const texts = entriesOf(fields, 'headers', wrong)
   const coded = entriesOf(fields, 'headersBase64', wrong)
-  if (texts === undefined && coded === undefined) return undefined
   const headers = Object.fromEntries<string | Uint8Array>([
+    ...(texts === undefined && listed !== undefined ? lastValuesOf(listed) : []),
     ...(texts ?? []).map(
       ([name, value]) => [name, textOf(value, `header ${name}`, wrong)] as const,
     ),
@@ -241,9 +279,45 @@ function headersIn(fields: Fields, wrong: Wrong): SendOptions['headers'] | undef
   ])
   // A line with an `offset` was read from a topic, so drop its expiry and origin headers, which describe the
   // old record. The client library drops dead-letter headers by itself.
-  if (given(fields['offset']) === undefined) return headers
+  if (!wasRead(fields)) return headers
   const { [expiryHeader]: _expiry, [originHeader]: _origin, ...own } = headers
   return own
+}
+
+function listedHeaders(fields: Fields, wrong: Wrong): StoredHeader[] | undefined {
+  const list = given(fields['headerList'])
+  if (list === undefined) return undefined
+  if (!Array.isArray(list)) throw wrong(mustBe('headerList', 'an array', list))
+  return list.map((item: unknown, at) => {
+    const wrongItem = (what: string) => wrong(`headerList[${at}]: ${what}`)
+    const name = isJsonObject(item) ? bytesOf(item, 'key', wrongItem) : undefined
+    if (name === undefined)
+      throw wrongItem('expected an object such as {"key":"trace","value":"a"}')
+    return { name, value: bytesOf(item as Fields, 'value', wrongItem) ?? null }
+  })
+}
+
+function exactHeaders(listed: readonly StoredHeader[], wanted: HeaderValues): RecordHeader[] {
+  // The client library sends these headers as they are, so those of a dead letter are dropped here.
+  const isLetter = Object.hasOwn(wanted, 'q-dead-home')
+  const own = Object.entries(wanted).filter(([name]) => !isLetter || !name.startsWith('q-dead-'))
+  return [encodeHeaders(withChanges(listed, Object.fromEntries(own)))]
+}
+
+/** Returns the headers of `headersEncoded`, if the line has it. The `wanted` ones are added after them. */
+function encodedHeaders(
+  fields: Fields,
+  wanted: HeaderValues,
+  wrong: Wrong,
+): RecordHeader[] | undefined {
+  const coded = given(fields['headersEncoded'])
+  if (coded === undefined) return undefined
+  const encoded = checkedHeaders(decoded(coded, 'headersEncoded', wrong))
+  if (encoded === undefined) throw wrong('headersEncoded is not as consume -o jsonl prints it')
+  let headers: RecordHeader[] = [encoded]
+  for (const name of wasRead(fields) ? [expiryHeader, originHeader] : [])
+    headers = separateHeaders(headers, name).others
+  return [...headers, ...exactHeaders([], wanted)]
 }
 
 function entriesOf(fields: Fields, name: string, wrong: Wrong): [string, unknown][] | undefined {
@@ -253,16 +327,13 @@ function entriesOf(fields: Fields, name: string, wrong: Wrong): [string, unknown
   throw wrong(mustBe(name, 'an object such as {"trace":"a"}', found))
 }
 
-function timestampOf(found: unknown, wrong: Wrong): Date | undefined {
+/** Returns milliseconds since 1970. They may be negative, as in the records of Kafka producers. */
+function timestampOf(found: unknown, wrong: Wrong): number | undefined {
   if (given(found) === undefined) return undefined
-  const time = typeof found === 'string' ? timeOfText(found) : timeOfNumber(found)
-  if (time !== undefined && time.getTime() >= 0) return time
+  const timeMs = typeof found === 'string' ? timeOfText(found)?.getTime() : found
+  if (Number.isSafeInteger(timeMs)) return timeMs as number
   const expected = 'a time such as 2026-12-18T09:00:00Z or whole milliseconds since 1970'
   throw wrong(mustBe('timestamp', expected, found))
-}
-
-function timeOfNumber(found: unknown): Date | undefined {
-  return Number.isInteger(found) ? new Date(found as number) : undefined
 }
 
 const sniffedBytes = 256

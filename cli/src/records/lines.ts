@@ -7,19 +7,23 @@ import { QuorateError } from '@quorate/protocol'
 import { layoutAdvice } from './json-line.ts'
 
 const newline = 10
+const openingBrace = 123
 
+/** A line that begins with `{` may have `objectBytesMax` instead of `lineBytesMax`. */
 export async function* lines(
   input: AsyncIterable<Uint8Array>,
   lineBytesMax: number,
+  objectBytesMax: number = lineBytesMax,
 ): AsyncGenerator<Uint8Array> {
   let number = 1
   let rest: Uint8Array[] = []
   let restBytes = 0
   const extend = (piece: Uint8Array) => {
     restBytes += piece.byteLength
-    if (restBytes > lineBytesMax) {
+    const bytesMax = (rest[0] ?? piece)[0] === openingBrace ? objectBytesMax : lineBytesMax
+    if (restBytes > bytesMax) {
       const advice = layoutAdvice(joined([...rest, piece]))
-      const detail = `line ${number} is longer than ${lineBytesMax} bytes`
+      const detail = `line ${number} is longer than ${bytesMax} bytes`
       throw new QuorateError('QUORATE_RECORD_TOO_LARGE', advice ? `${detail}; ${advice}` : detail)
     }
     if (piece.byteLength > 0) rest.push(piece)

@@ -7,7 +7,7 @@ import type { Readable } from 'node:stream'
 import type { Topic } from '@quorate/client'
 import { withoutMark } from '@quorate/node/text/encoding'
 import { counted } from '@quorate/node/text/units'
-import { maxBatchBytes, QuorateError } from '@quorate/protocol'
+import { maxBatchBytes, maxDecompressedBytes, QuorateError } from '@quorate/protocol'
 import { shellWord } from '@quorate/protocol/private'
 import { optionalWholeNumber } from '../common/arguments.ts'
 import { type CliCommand, collect } from '../common/command.ts'
@@ -152,7 +152,13 @@ async function runProduce(name: string, options: ProduceOptions): Promise<void> 
       sending.failed = () => input.stream.destroy()
       signal.addEventListener('abort', () => sending.interrupted())
       try {
-        await sendLines(input, { firstLine, read, sending, notes })
+        await sendLines(input, {
+          firstLine,
+          read,
+          sending,
+          notes,
+          isJsonl: options.input === 'jsonl',
+        })
       } catch (error) {
         // Ctrl-C or a failed send destroys the input stream, which also throws here. Do not let that hide the
         // real cause.
@@ -169,7 +175,11 @@ async function runProduce(name: string, options: ProduceOptions): Promise<void> 
   })
 }
 
+/** The longest line that `consume -o jsonl` prints. Escaping can triple the size of a record. */
+const exportedBytesMax = 3 * maxDecompressedBytes + maxBatchBytes
+
 interface Reading {
+  readonly isJsonl: boolean
   readonly firstLine: number
   readonly read: LineReader
   readonly sending: Sending
@@ -178,9 +188,10 @@ interface Reading {
 }
 
 async function sendLines({ stream }: Input, reading: Reading): Promise<void> {
-  const { firstLine, read, sending, notes } = reading
+  const { firstLine, read, sending, notes, isJsonl } = reading
+  const objectBytesMax = isJsonl ? exportedBytesMax : maxBatchBytes
   let number = 0
-  for await (const found of lines(withoutMark(stream), maxBatchBytes)) {
+  for await (const found of lines(withoutMark(stream), maxBatchBytes, objectBytesMax)) {
     if (sending.failure !== undefined) return
     number += 1
     if (number < firstLine) continue

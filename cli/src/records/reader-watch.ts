@@ -36,3 +36,8 @@ export function onReaderGone(gone: () => void): () => void {
     return () => {}
   }
 }
+
+/** Returns true if standard output is a pipe, as a shell makes it for `|`. */
+export function isPiped(): boolean {
+  return fstatSync(1).isFIFO()
+}

@@ -33,10 +33,6 @@ const inputFormats = ['raw', 'jsonl'] as const
 export function lineReader(options: LineOptions): LineReader {
   const { input = 'raw', key, keyField, keySeparator } = options
   const given = Object.fromEntries((options.header ?? []).map(headerOf))
-  const withHeaders = (headers: SendOptions['headers'] = {}) => {
-    const all = { ...headers, ...given }
-    return Object.keys(all).length === 0 ? {} : { headers: all }
-  }
   oneOf('--input', input, inputFormats)
   checkKeys(options)
   checkText('--key', key)
@@ -44,11 +40,10 @@ export function lineReader(options: LineOptions): LineReader {
   if (input === 'jsonl') {
     return (line, place) => {
       if (isBlank(line)) return undefined
-      const { value, options: own } = recordOf(jsonOf(line, place), place)
-      return { value, options: { ...own, ...withHeaders(own.headers) } }
+      return recordOf(jsonOf(line, place), place, given)
     }
   }
-  const common = withHeaders()
+  const common = Object.keys(given).length === 0 ? {} : { headers: given }
   if (options.tombstone === true) {
     return (line) =>
       line.byteLength === 0 ? undefined : { value: null, options: { ...common, key: line } }

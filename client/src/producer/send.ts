@@ -17,6 +17,8 @@ import {
   type Recurrence,
   relativeDelay,
   type SendTerms,
+  type StoredForm,
+  storedForm,
   timerKey,
   ttlMsOf,
 } from '@quorate/protocol/private'
@@ -148,6 +150,7 @@ export class EncodedRecord {
   readonly timestampMs: number
   readonly partition: number | undefined
   readonly terms: SendTerms | undefined
+  readonly isCopy: boolean
 
   constructor(
     topic: Topic<never, unknown>,
@@ -157,15 +160,18 @@ export class EncodedRecord {
     schedule?: ScheduleTerms,
   ) {
     const { partition, timestamp, headers } = options
+    const stored = (options as { readonly [storedForm]?: StoredForm })[storedForm]
+    this.isCopy = stored !== undefined
     this.topic = topic.name
     const timer = schedule?.timer ?? timerOf(options)
     this.key =
       timer === undefined ? keyBytes(topic, value, options.key) : keyOfTimer(timer, options)
-    if (value === null && this.key === null && isTombstoneCodec(topic.codec))
+    if (value === null && this.key === null && isTombstoneCodec(topic.codec) && !this.isCopy)
       throw invalid(`a tombstone for ${topic.name} needs a key; pass it as the option \`key\``)
     this.value = valueBytes(topic, value)
-    this.headers = isGiven(headers) ? headerList(headers, topic.name, options) : noHeaders
-    this.timestampMs = timeMs('timestamp', timestamp ?? nowMs)
+    this.headers =
+      stored?.headers ?? (isGiven(headers) ? headerList(headers, topic.name, options) : noHeaders)
+    this.timestampMs = stored?.timestampMs ?? timeMs('timestamp', timestamp ?? nowMs)
     this.partition = isGiven(partition) ? wholeNumber('partition', partition) : undefined
     this.terms = schedule ?? sendTerms(options, this, timer)
     if (this.headers.length > 0) warnIfExpired(this, nowMs)

@@ -1,5 +1,11 @@
 // Builds the record object that a program receives. The caller has already decoded and validated the value.
 import type { DecodedRecord, RecordHeader } from '@quorate/protocol'
+import {
+  decodeHeaders,
+  EncodedHeaders,
+  type StoredForm,
+  storedForm,
+} from '@quorate/protocol/private'
 import { lastTimeMs } from '../common/arguments.ts'
 import { noteReadHeaders } from '../records/passed-on-headers.ts'
 
@@ -42,6 +48,11 @@ export function streamRecord<Value>(
   value: Value,
 ): TopicRecord<Value> {
   const { key, headers, offset, timestampMs } = record
+  if (headers.length === 1 && headers[0] instanceof EncodedHeaders)
+    return withLazyHeaders(
+      streamRecord({ ...record, headers: [] }, topic, partition, value),
+      headers[0],
+    )
   return {
     value,
     key: key === null ? null : textOf(key),
@@ -51,16 +62,54 @@ export function streamRecord<Value>(
     topic,
     partition,
     offset,
-    timestamp: new Date(Math.min(Math.max(timestampMs, -lastTimeMs), lastTimeMs)),
+    timestamp: dateOf(timestampMs),
   }
+}
+
+function dateOf(timestampMs: number): Date {
+  if (Math.abs(timestampMs) <= lastTimeMs) return new Date(timestampMs)
+  const value: StoredForm = { timestampMs }
+  return Object.defineProperty(new Date(Math.sign(timestampMs) * lastTimeMs), storedForm, { value })
+}
+
+/** Gives a record its millions of headers, which are decoded only if the program asks for them. */
+function withLazyHeaders<Read extends object>(record: Read, encoded: EncodedHeaders): Read {
+  let raw: RecordHeader[] | undefined
+  let texts: Readonly<Record<string, string>> | undefined
+  const rawHeaders = (): RecordHeader[] => {
+    raw ??= decodeHeaders(encoded)
+    return raw
+  }
+  const headers = (): Readonly<Record<string, string>> => {
+    texts ??= headerTexts(rawHeaders())
+    return texts
+  }
+  const value: StoredForm = { headers: [encoded] }
+  return Object.defineProperties(record, {
+    headers: { get: headers },
+    rawHeaders: { get: rawHeaders },
+    [storedForm]: { value },
+  })
 }
 
 function headerTexts(headers: readonly RecordHeader[]): Readonly<Record<string, string>> {
   const texts = Object.fromEntries(
-    headers.map(({ key, value }) => [key, value === null ? '' : textOf(value)]),
+    (headers.length > fewHeaders ? lastOfEachName(headers) : headers).map(({ key, value }) => [
+      key,
+      value === null ? '' : textOf(value),
+    ]),
   )
   noteReadHeaders(texts)
   return texts
+}
+
+/** Beyond this many headers, repeated names are removed before their values are decoded. */
+const fewHeaders = 64
+
+function lastOfEachName(headers: readonly RecordHeader[]): RecordHeader[] {
+  const last = new Map<string, RecordHeader>()
+  for (const header of headers) last.set(header.key, header)
+  return [...last.values()]
 }
 
 /**

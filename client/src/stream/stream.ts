@@ -2,14 +2,7 @@
 // `ReaderCore` when the loop asks for a record, decodes and validates their records one by one, skips expired
 // records, and ends with the first error.
 import { isMap } from 'node:util/types'
-import {
-  type DecodedRecord,
-  decodeBatch,
-  expiryOf,
-  neverMs,
-  QuorateError,
-  type RecordHeader,
-} from '@quorate/protocol'
+import { type DecodedRecord, neverMs, QuorateError } from '@quorate/protocol'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import {
   checkOneOf,
@@ -30,6 +23,7 @@ import type { BatchSource, ReaderListener, ReaderSettings } from '../core/reader
 import type { StartFrom } from '../core/reader/start-finder.ts'
 import { takeBytes } from '../records/bytes.ts'
 import { isLater, isPattern, issuesText, type Key, type Topic } from '../records/topic.ts'
+import { type BatchRecords, batchRecordsOf, noRecords } from './batch-records.ts'
 import { streamRecord, type TopicRecord } from './stream-record.ts'
 
 /** Where a stream without a group starts to read. */
@@ -107,7 +101,7 @@ export class RecordStream<Value>
   readonly #waiters: Waiter<Value>[] = []
   readonly #starts: { readonly resolve: () => void; readonly reject: (error: unknown) => void }[] =
     []
-  #records: readonly DecodedRecord[] = []
+  #records: BatchRecords = noRecords
   #next = 0
   #batch: FetchedBatch | undefined
   /** True while an asynchronous schema validates the record at `#next - 1`. */
@@ -210,7 +204,7 @@ export class RecordStream<Value>
     this.#ended = true
     this.#signal?.removeEventListener('abort', this.#onAbort)
     this.#reader.close()
-    this.#records = []
+    this.#records = noRecords
     this.#next = 0
     const closed = new QuorateError('QUORATE_CLOSED', 'stream')
     for (const start of this.#starts.splice(0)) start.reject(closed)
@@ -242,11 +236,12 @@ export class RecordStream<Value>
 
   #take(): DecodedRecord | 'later' | undefined {
     for (;;) {
-      const record = this.#records[this.#next]
+      const record = this.#records.at(this.#next)
       if (record !== undefined) {
         const passes =
           this.#isWanted(record) &&
-          (this.#expiry === undefined || this.#expiry.passes(this.#batch!.topic, record.headers))
+          (this.#expiry === undefined ||
+            this.#expiry.passes(this.#batch!.topic, this.#records.expiryOf(record)))
         if (passes === undefined) return 'later'
         this.#next += 1
         if (passes) return record
@@ -256,10 +251,10 @@ export class RecordStream<Value>
       if (batch === undefined) return undefined
       this.#batch = batch
       this.#next = 0
+      this.#records = noRecords
       try {
-        this.#records = decodeBatch(batch.bytes)
+        this.#records = batchRecordsOf(batch.bytes)
       } catch (error) {
-        this.#records = []
         this.fail(this.#decodeError(batch.header.baseOffset, error))
         return undefined
       }
@@ -412,8 +407,7 @@ class ExpiryFilter {
    * Whether the record has not expired yet. Returns undefined while the cluster time is unknown. The
    * constructor's `wake` is called once the time is known.
    */
-  passes(topic: string, headers: readonly RecordHeader[]): boolean | undefined {
-    const expiryMs = headers.length === 0 ? neverMs : expiryOf(headers)
+  passes(topic: string, expiryMs: number): boolean | undefined {
     // Copies in a dead-letter topic keep their expiry header, but must stay readable for an operator.
     if (expiryMs === neverMs || topic.startsWith('$')) return true
     if (this.#wasRefused && !this.#core.clock.isSupported) return true

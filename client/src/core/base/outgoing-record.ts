@@ -1,14 +1,14 @@
 // The encoded record that the public API gives to the core, either for a send or for a transaction.
 import {
   type BatchFields,
+  type Compression,
   encodeBatch,
   QuorateError,
   type RecordHeader,
-  type RecordInput,
 } from '@quorate/protocol'
-import type { SendTerms } from '@quorate/protocol/private'
+import { type CopiedRecord, type SendTerms, sizeRefusal } from '@quorate/protocol/private'
 
-export interface OutgoingRecord extends RecordInput {
+export interface OutgoingRecord extends CopiedRecord {
   readonly topic: string
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
@@ -19,12 +19,29 @@ export interface OutgoingRecord extends RecordInput {
   readonly terms?: SendTerms | undefined
 }
 
-/** Encodes a batch. Incompressible data can grow beyond the size limit when compressed, and is then left uncompressed. */
-export function encodeToFit(records: readonly RecordInput[], fields: BatchFields): Uint8Array {
-  try {
-    return encodeBatch(records, fields)
-  } catch (error) {
-    if (fields.compression === 'none' || !(error instanceof QuorateError)) throw error
-    return encodeBatch(records, { ...fields, compression: 'none' })
+/**
+ * Returns true for a copy that gets a batch of its own: one that is too large without compression, or whose timestamp
+ * is so extreme that its difference from another one may not be a safe integer. `sizeBytes` is the record's size.
+ */
+export function needsOwnBatch({ isCopy, timestampMs }: CopiedRecord, sizeBytes: number): boolean {
+  if (isCopy !== true) return false
+  return timestampMs < -1 || timestampMs > 2 ** 52 || sizeRefusal(sizeBytes) !== undefined
+}
+
+/**
+ * Encodes a batch. Incompressible data can grow beyond the size limit when compressed, and is then left uncompressed. A
+ * copy that is too large without compression is compressed, with gzip if that is enough, because every client can read it.
+ */
+export function encodeToFit(records: readonly CopiedRecord[], fields: BatchFields): Uint8Array {
+  let others: Compression[] = fields.compression === 'none' ? [] : ['none']
+  if (records.length === 1 && records[0]!.isCopy) others = [...others, 'gzip', 'zstd']
+  for (let attempt = fields; ; ) {
+    try {
+      return encodeBatch(records, attempt)
+    } catch (error) {
+      const compression = others.shift()
+      if (compression === undefined || !(error instanceof QuorateError)) throw error
+      attempt = { ...fields, compression }
+    }
   }
 }

@@ -2,6 +2,7 @@
 // flight, and the producer id, epoch and sequence for the next batch. delivery.ts decides when to send.
 import type { TimerHandle } from '@quorate/actors'
 import type { RetryBackoff } from '../base/backoff.ts'
+import { needsOwnBatch } from '../base/outgoing-record.ts'
 import { type Batch, type Entry, type Gathering, newGathering } from './batch.ts'
 import { fitsBundle, isDelayed, needsBundle } from './bundle.ts'
 
@@ -73,6 +74,9 @@ export class Lane {
   isFullFor(entry: Entry, maxBatchBytes: number): boolean {
     const { open } = this
     if (open === undefined) return false
+    const [first] = open.entries
+    if (needsOwnBatch(entry.record, entry.sizeBytes)) return true
+    if (first !== undefined && needsOwnBatch(first.record, first.sizeBytes)) return true
     if (open.kind !== 'batch') return !fitsBundle(open, entry, maxBatchBytes)
     return open.sizeBytes + entry.sizeBytes > maxBatchBytes || needsBundle(entry)
   }

@@ -115,7 +115,7 @@ export class ProducerCore {
   send(record: PendingRecord): Entry | undefined {
     const { host, limits } = this.#parts.environment
     const sizeBytes = sizeOf(record)
-    let refused = this.#closed ?? sendRefusal(sizeBytes, this.#waiting.length, limits)
+    let refused = this.#closed ?? sendRefusal(record, sizeBytes, this.#waiting.length, limits)
     refused ??= this.#delivery.degraded.refusalOf(record.topic, sizeBytes)
     if (refused !== undefined) {
       record.settled(refused, -1, -1)
@@ -602,11 +602,13 @@ function obstacleOf(lane: Lane, { routing, connections }: CoreParts): Error {
 }
 
 function sendRefusal(
+  { isCopy, terms }: PendingRecord,
   sizeBytes: number,
   waiting: number,
   { waitingSends }: ClientLimits,
 ): QuorateError | undefined {
-  const tooLarge = sizeRefusal(sizeBytes)
+  // Whether a copy fits is known only once it has been compressed. Bundles count records by their full size.
+  const tooLarge = isCopy && terms === undefined ? undefined : sizeRefusal(sizeBytes)
   if (tooLarge !== undefined) return tooLarge
   if (waiting < waitingSends) return undefined
   return new QuorateError(

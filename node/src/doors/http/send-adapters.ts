@@ -104,6 +104,7 @@ const positionFields = [
   'offset',
   'timestamp',
   'timestampMs',
+  'headerList',
   'valueBytes',
   'attempt',
   'lease',
