@@ -57,6 +57,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   A log-start entry may have `thinTo`.
  *   The packed records of a `keep` change may include whole batches.
  *   An index block marks a run that has holes.
+ *   The cursor of a native group may lie below the log start, among the survivors of compaction.
  *   A data directory has the file `last-start`.
  *   Nodes exchange the items `nodeHeartbeat` and `nodeHeartbeatReply`, which let idle shards rest. A follower's
  *   replies may have the flag `replaying`.

@@ -7,9 +7,8 @@ import { type ClusterLevel, sizeLevel } from '../../limits/level.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import { type StoredBatch, storedBatchesOf } from '../../storage/log/compound-entry.ts'
-import { readRange } from '../leader/kept-reads.ts'
 import type { Obstacle } from '../leader/leader-service.ts'
-import { type LogReading, readEntries } from '../leader/log-reads.ts'
+import { type LogReading, readEntries, readRange } from '../leader/log-reads.ts'
 import {
   packedBytesOf,
   type RawRecord,

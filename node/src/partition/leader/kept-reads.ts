@@ -8,8 +8,6 @@ import { type KeptRange, kept } from '../parts/kept.ts'
 import { type LogReading, outOfRange, readEntries, readRange } from './log-reads.ts'
 import { batchesOfRecords } from './packed-records.ts'
 
-export { readRange }
-
 export type BatchesRead = (error: QuorateError | undefined, batches: StoredBatch[]) => void
 
 /**
