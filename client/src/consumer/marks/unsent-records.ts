@@ -264,8 +264,18 @@ export class UnsentRecords {
     const mark = found && decodeMark(found.result)
     // A note that is only in memory may belong to a transaction that was rolled back.
     if (mark?.record !== record || mark.sends.length === 0) return
-    const work = (): Promise<string> => this.#commit(sendsOf(mark)).then(() => '')
-    await this.#store.once({ ...asking, key: `${markKey}/sent`, work })
+    // A rollback does not undo the send, so a failure of the store after it must not lead to another one.
+    let isSent = false
+    const work = async (): Promise<string> => {
+      if (!isSent) await this.#commit(sendsOf(mark))
+      isSent = true
+      return ''
+    }
+    try {
+      await this.#store.once({ ...asking, key: `${markKey}/sent`, work })
+    } catch (error) {
+      if (!isSent) throw error
+    }
   }
 
   #commit(records: readonly TransactionRecord[]): Promise<void> {

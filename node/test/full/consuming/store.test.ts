@@ -447,6 +447,29 @@ test.each(Object.keys(endings))(
   },
 )
 
+/** Returns the shop's store, with a step between the send of unsent records and the COMMIT that records it. */
+function afterSend({ store }: Shop, then: () => unknown): Store<DatabaseSync> {
+  return {
+    once: (entry, work) =>
+      store.once(entry, async (tx) => {
+        const result = await work(tx)
+        if (entry.key.endsWith('/sent')) await then()
+        return result
+      }),
+  }
+}
+
+test('the records of a skipped message are not repeated if the store fails after they are sent', async () => {
+  const shop = await shopOf()
+  await endings['is skipped']!(shop)
+  const fail = vi.fn().mockImplementationOnce(lose)
+  await shop.consume({ store: afterSend(shop, fail) })
+  await shop.send(2)
+  await shop.cluster.advance('130s')
+  await shop.expectDone([1, 2])
+  expect([fail.mock.calls.length, notesOf(shop)]).toEqual([1, []])
+})
+
 test.each(['wrapped', 'custom'])(
   'a reset between COMMIT and ack loses no record, with a %s store',
   async (kind) => {
