@@ -67,6 +67,8 @@ export class UnsentRecords {
   readonly #own = new Set<string>()
   #table: { readonly notes: NoteTable; readonly spent: SpentRows } | undefined
   #sending: Promise<unknown> = Promise.resolve()
+  /** True from the start of a send to the cluster until the store has recorded it, or has failed. */
+  #isCommitting = false
   /** The pause before the next search. It doubles while notes remain. */
   #pauseMs: number = storeLimits.notesSoonMs
   /** Set by `searchSoon`, and cleared when a search begins. */
@@ -139,12 +141,19 @@ export class UnsentRecords {
     }
   }
 
-  /** Stops searching, and gives a send that is under way and the last deletions a moment to finish. */
+  /**
+   * Stops searching, and gives the last deletions a moment to finish. It also waits for a send that has begun, because
+   * the next consumer would repeat a send that the store has not recorded.
+   */
   async close(): Promise<void> {
     const reason = new QuorateError('QUORATE_CLOSED', 'consumer')
     this.#closing.abort(reason)
     const finished = this.#sending.then(() => this.#table?.spent.close())
-    await settlesWithin(this.#finisher, storeLimits.notesCloseMs, finished).catch(() => {})
+    const waitFor = (ms: number): Promise<unknown> =>
+      settlesWithin(this.#finisher, ms, finished).catch(() => {})
+    const { callDeadlineMs } = this.#client.environment.limits
+    await waitFor(storeLimits.notesCloseMs)
+    if (this.#isCommitting) await waitFor(callDeadlineMs + storeLimits.notesCloseMs)
     this.#closed.abort(reason)
   }
 
@@ -267,6 +276,7 @@ export class UnsentRecords {
     // A rollback does not undo the send, so a failure of the store after it must not lead to another one.
     let isSent = false
     const work = async (): Promise<string> => {
+      this.#isCommitting = true
       if (!isSent) await this.#commit(sendsOf(mark))
       isSent = true
       return ''
@@ -275,6 +285,8 @@ export class UnsentRecords {
       await this.#store.once({ ...asking, key: `${markKey}/sent`, work })
     } catch (error) {
       if (!isSent) throw error
+    } finally {
+      this.#isCommitting = false
     }
   }
 

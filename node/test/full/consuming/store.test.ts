@@ -459,6 +459,21 @@ function afterSend({ store }: Shop, then: () => unknown): Store<DatabaseSync> {
   }
 }
 
+test('a consumer that is closed while it sends the records of a skipped message does not repeat them', async () => {
+  const shop = await shopOf()
+  await endings['is skipped']!(shop)
+  const slow = vi.fn(() => shop.cluster.sleep('3s'))
+  // A wrapped store reveals its notes with the first message that sends a record.
+  const consumer = await shop.consume({ store: afterSend(shop, slow) })
+  await shop.send(2)
+  await shop.cluster.advance('55s')
+  await shop.cluster.until(() => slow.mock.calls.length > 0)
+  await consumer.close()
+  await shop.consume()
+  await shop.cluster.advance('10s')
+  await shop.expectDone([1, 2])
+})
+
 test('the records of a skipped message are not repeated if the store fails after they are sent', async () => {
   const shop = await shopOf()
   await endings['is skipped']!(shop)
