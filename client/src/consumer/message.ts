@@ -56,8 +56,8 @@ export interface ManualMessage<Value> extends Message<Value> {
    *
    * Rejects with QUORATE_LEASE_LOST or QUORATE_HANDLER_TIMEOUT if the message may be delivered again,
    * for example after a failover. If records from `send` are invalid, it rejects with the cause, and
-   * the attempt fails. If they lack a grant or space, it waits until they are accepted. In a batch with `orderBy: 'partition'`, it waits until the earlier messages
-   * are settled.
+   * the attempt fails. If a grant or space is missing, it waits until they are accepted. In a batch
+   * with `orderBy: 'partition'`, it waits until the earlier messages are settled.
    */
   readonly ack: () => Promise<void>
   /**
