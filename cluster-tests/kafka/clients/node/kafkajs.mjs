@@ -5,7 +5,7 @@ const { Kafka } = library('kafkajs')
 const kafka = new Kafka({ brokers, ...settings })
 
 if (role === 'produce') {
-  const producer = kafka.producer()
+  const producer = kafka.producer({ idempotent: settings.idempotent })
   await producer.connect()
   await sendLines((value) => producer.send({ topic, messages: [{ key: value, value }] }))
   await producer.disconnect()

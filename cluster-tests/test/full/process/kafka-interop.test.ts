@@ -140,6 +140,31 @@ describe('an open cluster', needs('kafka', 'kafka-clients'), () => {
     )
   })
 
+  test.each<[KafkaLibrary, object]>([
+    ['kafkajs', { idempotent: true }],
+    ['platformatic', { idempotent: true }],
+    ['confluent-python', { 'enable.idempotence': true }],
+    ['kafka-python', { enable_idempotence: true }],
+  ])(
+    'an idempotent producer of %s goes on after its topic is created again',
+    async (library: KafkaLibrary, settings: object) => {
+      const name = `again-${library}`
+      await textTopic(name)
+      const target = { brokers, topic: name, settings }
+      const producer = stoppedAfterwards(new ClientProgram(library, 'produce', target))
+      const options = { timeoutMs, everyMs: 500, explain: () => producer.log }
+      producer.send('old')
+      const isStored = async () => (await readTopic(brokers, name)).length > 0
+      await waitUntil('the first record is stored', isStored, options)
+      await client.admin.deleteTopic(name)
+      await textTopic(name)
+      const values = numbered('new', 5)
+      for (const value of values) producer.send(value)
+      await producer.finish()
+      expect(await readTopic(brokers, name), producer.log).toEqual(values)
+    },
+  )
+
   test.each(kafkaLibraries)(
     'a group of %s reads plain, delayed and transactional native records',
     async (library) => {
@@ -242,6 +267,15 @@ describe('a locked cluster with TLS', needs('kafka', 'kafka-clients'), () => {
     writeFileSync(file, properties('sasl.jaas.config'))
     await produceWithJava(cluster, 'orders', ['--command-config', file], ['java'])
     expect(await consume()).toEqual(['java'])
+  })
+
+  test('the Java client describes the cluster, and logs in although it polls only once a second', async () => {
+    const file = join(cluster.folder, 'slow.properties')
+    writeFileSync(file, properties('sasl.jaas.config'))
+    const source = join(import.meta.dirname, '../../../kafka/clients/java/SlowPoller.java')
+    const [java, ...args] = javaCommand(source, [brokers, 'orders', file])
+    const { stdout, stderr } = await runCommand(java!, args, { timeoutMs })
+    expect(stdout, stderr).toBe('brokers 3 null\ntopic null\nlogged in true\n')
   })
 
   // Guarantee 62.
