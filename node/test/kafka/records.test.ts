@@ -228,14 +228,17 @@ describe('Fetch', () => {
     ])
   })
 
-  test('many partitions fill the response in the order of the request', () => {
+  test("many partitions fill a connection's first response in the order of the request", () => {
     const values = [...'abcdefghij']
     const { kafka } = start(1, { partitions: values.length })
     for (const [partition, value] of values.entries()) kafka.produce('t', plain(value), partition)
     const offsets = values.map((value) => (value === 'c' ? 9 : 0))
     for (const partitionMaxBytes of [plain('a').byteLength, 2 ** 20]) {
       const maxBytes = 6 * plain('a').byteLength
-      const results = kafka.fetch('t', offsets, { maxBytes, partitionMaxBytes })
+      const results = new KafkaTestClient(cluster).fetch('t', offsets, {
+        maxBytes,
+        partitionMaxBytes,
+      })
       expect(valuesOf(results).join()).toBe('a,b,,d,e,f,g,,,')
       expect(results[2]!.errorCode).toBe(errors.OFFSET_OUT_OF_RANGE)
     }

@@ -10,6 +10,7 @@ import { all, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LogBrowser } from '../../partition/leader/log-browser.ts'
 import type { StoredBatch } from '../../storage/log/compound-entry.ts'
+import type { ShardId } from '../../storage/log/log-entry.ts'
 import { isAllowed } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import {
@@ -53,6 +54,12 @@ const concurrentReadsMax = 4
 /** The code of an overloaded partition. Consumers do not expect it, so such a partition is reported as empty. */
 const overloaded = kafkaErrors.NOT_ENOUGH_REPLICAS
 
+/**
+ * For each connection, the first partition whose records did not fit into its latest response. The next response is
+ * filled from there on. Some clients always list their partitions in the same order, and rely on the broker to rotate them.
+ */
+const nextTurns = new WeakMap<Caller, ShardId | undefined>()
+
 function* handleFetch(context: Context, request: Request): ReplyTask<'kafka-fetch'> {
   const { maxBytes, waitMs } = request.body
   let sources = yield* openAll(context, request)
@@ -61,9 +68,11 @@ function* handleFetch(context: Context, request: Request): ReplyTask<'kafka-fetc
     sources = yield* openAll(context, request)
   }
   const room = { bytes: Math.min(maxBytes, limits.kafkaFetchBytesMax), isEmpty: true }
+  const first = firstTurn(request.caller, sources)
+  const inTurn = rotated(sources, first)
   const results: KafkaFetched[] = []
-  while (results.length < sources.length) {
-    const next = nextSources(sources, results.length, room)
+  while (results.length < inTurn.length) {
+    const next = nextSources(inTurn, results.length, room)
     for (const outcome of yield* all(next.map((source) => read(request, source, room)))) {
       if (typeof outcome === 'number') results.push(failed(outcome))
       else {
@@ -75,7 +84,34 @@ function* handleFetch(context: Context, request: Request): ReplyTask<'kafka-fetc
       }
     }
   }
-  return results
+  const leftOut = inTurn.find(
+    (source, index): source is Source =>
+      typeof source !== 'number' && hasAnswer(source) && isEmpty(results[index]!),
+  )
+  nextTurns.set(
+    request.caller,
+    leftOut && { topicId: leftOut.topic.id, partition: leftOut.partition },
+  )
+  return rotated(results, results.length - first)
+}
+
+function isEmpty({ errorCode, records }: KafkaFetched): boolean {
+  return errorCode === kafkaErrors.NONE && records.byteLength === 0
+}
+
+/** Returns the index of the source that is read first. */
+function firstTurn(caller: Caller, sources: readonly (Source | number)[]): number {
+  const next = nextTurns.get(caller)
+  if (next === undefined) return 0
+  const isNext = (source: Source | number): boolean =>
+    typeof source !== 'number' &&
+    source.topic.id === next.topicId &&
+    source.partition === next.partition
+  return Math.max(0, sources.findIndex(isNext))
+}
+
+function rotated<Item>(items: Item[], first: number): Item[] {
+  return first % items.length ? [...items.slice(first), ...items.slice(0, first)] : items
 }
 
 function* openAll(context: Context, request: Request): Task<(Source | number)[]> {
