@@ -201,6 +201,18 @@ describe('a late request on an abandoned connection', () => {
     expect(brokers.undecided()).toBe(1)
   })
 
+  test('cannot pass for the batch that reuses its sequence numbers in the next transaction', () => {
+    const { brokers, producer } = start()
+    producer.add(0)
+    producer.end('abort')
+    producer.add(0)
+    expect(['given up', 'new', 'given up'].map((value) => producer.produce(0, [value], 0))).toEqual(
+      [0, 'OUT_OF_ORDER_SEQUENCE_NUMBER', 0],
+    )
+    producer.end('abort')
+    expect(brokers.values()).toEqual([])
+  })
+
   test('cannot add its offsets to the transaction after an abort', () => {
     const { brokers, producer } = start()
     const abandoned = brokers.coordinator()

@@ -33,6 +33,7 @@ import {
   compressedBatchesOf,
   type Refusals,
 } from './compressed-batches.ts'
+import { HeldContents } from './held-contents.ts'
 import {
   confirmedPosition,
   type LocalPartition,
@@ -50,6 +51,8 @@ type WriteAnswer = Pick<WriteResult, 'error' | 'detail' | 'offset' | 'duplicate'
 const overloaded: WriteAnswer = { error: 'QUORATE_OVERLOADED', offset: -1, duplicate: false }
 /** The write window of each replica, by the replica's actor. */
 const windows = new WeakMap<object, WriteWindow>()
+/** The checksums of each node, by its directory of replicas. A simulation runs several nodes in one process. */
+const heldContents = new WeakMap<object, HeldContents>()
 
 /** For each connection, a signal that fires once the latest request that had to wait has started all its writes. */
 const lastStarted = new WeakMap<Caller, Signal>()
@@ -234,7 +237,12 @@ function* append(
   // of an abandoned batch for new records. If the producer was evicted, an exact match has no offset. It is a success
   // all the same, except in a transaction, where the original may belong to an earlier one.
   const isStored = offset >= 0 || (duplicate && transaction === undefined)
-  if (error === undefined && isStored) return { errorCode: kafkaErrors.NONE, baseOffset: offset }
+  if (error === undefined && isStored) {
+    if (!transaction || contentsOf(context).note(transaction.id, shardOf(local), batch))
+      return { errorCode: kafkaErrors.NONE, baseOffset: offset }
+    const reuse = 'the transaction already has other records with this sequence number'
+    return refused(new QuorateError('QUORATE_OUT_OF_ORDER_SEQUENCE', reuse))
+  }
   const cause = new QuorateError(error ?? 'QUORATE_OUT_OF_ORDER_SEQUENCE', detail)
   return refused(shownError(context, request, cause))
 }
@@ -248,6 +256,12 @@ function windowOf(
   if (actor === undefined) return undefined
   if (!windows.has(actor)) windows.set(actor, new WriteWindow(host))
   return windows.get(actor)
+}
+
+function contentsOf({ replicas }: Context): HeldContents {
+  const contents = heldContents.get(replicas) ?? new HeldContents()
+  heldContents.set(replicas, contents)
+  return contents
 }
 
 function failed(errorCode: number): KafkaWritten {
