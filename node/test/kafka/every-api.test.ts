@@ -142,7 +142,9 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
       return by.request('OffsetForLeaderEpoch', { topics: [{ topic: 'orders', partitions }] })
     }),
   ],
-  DescribeCluster: [reads([], (by) => by.request('DescribeCluster', {}))],
+  DescribeCluster: [
+    reads([], (by) => by.request('DescribeCluster', { includeClusterAuthorizedOperations: true })),
+  ],
   Metadata: [
     reads([], (by) => by.request('Metadata', {})),
     reads(['describe orders'], (by) => by.topic('orders')),
