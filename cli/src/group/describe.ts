@@ -244,8 +244,8 @@ function settingsNotes({ connected, protectedFilters = [] }: GroupDescription): 
   const asks = `${counted(others, 'member')} ${others === 1 ? 'asks' : 'ask'}`
   const parks = protectedFilters.map((filter) =>
     Object.keys(filter).length === 0
-      ? 'records that the filter does not match will be parked until 10 minutes after the last member without a filter has left'
-      : `records that only the earlier filter ${printable(JSON.stringify(filter))} matches will be parked until 10 minutes after its last member has left`,
+      ? 'records that the filter does not match will be parked, because the group has recently had members without a filter'
+      : `records that only the earlier filter ${printable(JSON.stringify(filter))} matches will be parked, because that filter is still protected`,
   )
   const all = [
     ...(others > 0 ? [`${asks} for settings that differ from the group's`] : []),

@@ -306,8 +306,8 @@ export const groupLimitTable = {
     unit: 'ms',
     error: 'none',
     about:
-      "How long a group's previous filter remains protected after the last member using it has " +
-      'left. Records that match only a protected filter are parked.',
+      "How long a group's replaced filter remains protected after its last member has left, or " +
+      'longer if the group has a backlog. Records that match only a protected filter are parked.',
     replicated: true,
   },
   filterBytesMax: {

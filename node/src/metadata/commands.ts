@@ -255,6 +255,8 @@ const reviewSettings = withKind('review-settings', {
   revision: s.integer,
   /** For each set in the group record's `history.sets`, in the same order: whether members still use it. */
   states: s.list(setStateSchema),
+  /** If set, a filter that this command replaces is protected although its set is `gone`. It needs feature level 8. */
+  protectsReplaced: s.optional(s.oneOf(true)),
 })
 
 const orderGroup = withKind('order-group', { name, topicId, orderBy: orderBySchema })

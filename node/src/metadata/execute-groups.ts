@@ -86,13 +86,13 @@ function pause(
  */
 function review(
   { groups }: MetadataState,
-  { name, topicId, revision, states }: ReviewSettings,
+  { name, topicId, revision, states, protectsReplaced }: ReviewSettings,
   entry: CommandPosition,
 ): Execution {
   const old = groups.recordOf(name, topicId)
   if (old?.history === undefined || old.revision !== revision) return unchanged
   if (states.length !== old.history.sets.length || !states.includes('live')) return unchanged
-  const history = afterReview(old.history, states, entry)
+  const history = afterReview(old.history, states, entry, protectsReplaced)
   const record = revised(old, old, entry.index, history)
   groups.setRecord(record)
   // The members of a pattern consume all topics that match it, so what was observed at this topic also applies to the

@@ -35,7 +35,7 @@ export interface GroupRecord extends GroupSettings {
    */
   readonly pattern?: string
   /**
-   * Earlier filters that members still used when `filter` replaced them. A record that matches one of these but not
+   * Earlier filters that members still use, or that were replaced recently. A record that matches one of these but not
    * `filter` is parked instead of skipped. The empty filter matches every record. Absent if there are none.
    */
   readonly protectedFilters?: readonly HeaderFilter[]

@@ -1,6 +1,6 @@
 // The settings that the members of a group have asked for, at one topic or for one pattern. The history
 // lets the cluster restore earlier settings when the newest member leaves, and protect a filter that
-// members still use. The functions here are pure; execute-join.ts and execute-groups.ts apply them.
+// was replaced. The functions here are pure; execute-join.ts and execute-groups.ts apply them.
 import { type HeaderFilter, type MemberSettings, murmur2 } from '@quorate/protocol'
 import { s, type ValueOf } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
@@ -67,6 +67,8 @@ export const joinContextSchema = s.strict({
    * index counts as used, even if `unused` lists it.
    */
   askedRevision: s.integer,
+  /** If set, the filter that this join replaces is protected even if it has no members. It needs feature level 8. */
+  protectsReplaced: s.optional(s.oneOf(true)),
 })
 /** What a node learned about the members of a group before it proposed a join. */
 export interface JoinContext extends ValueOf<typeof joinContextSchema> {}
@@ -175,6 +177,14 @@ function isUnused(set: SettingsSet, { unused, askedRevision }: JoinContext): boo
   return unused.includes(set.id) && set.joinedRevision <= askedRevision
 }
 
+/**
+ * Returns the new state of a current set that has no members when `next` replaces it. The backlog may still have records
+ * that only its filter matches, for example after a deploy was rolled back.
+ */
+function replacedState(set: SettingsSet, next: SettingsSet, protects: true | undefined): SetState {
+  return protects && JSON.stringify(set.filter) !== JSON.stringify(next.filter) ? 'left' : 'gone'
+}
+
 /** Returns the history after a member has joined with the settings in `set`, which becomes the current set. */
 export function afterJoin(
   history: SettingsHistory,
@@ -184,7 +194,8 @@ export function afterJoin(
   const current = currentSet(history)
   const superseded = (other: SettingsSet): SettingsSet => {
     if (other.state !== 'live' || !isUnused(other, context)) return other
-    return inState(other, other === current ? 'gone' : 'left', set.joinedAtMs)
+    const state = other === current ? replacedState(other, set, context.protectsReplaced) : 'left'
+    return inState(other, state, set.joinedAtMs)
   }
   const others = history.sets.filter(({ id }) => id !== set.id).map(superseded)
   const plain = set.plain || history.sets.some((each) => each.id === set.id && each.plain)
@@ -198,12 +209,13 @@ export function afterJoin(
 /**
  * Returns the history with the `state` of each set updated to what a partition leader has observed. If the current set
  * is no longer `live`, the newest `live` set becomes current. `states` has one item per set, in the same order, and at
- * least one must be `live`.
+ * least one must be `live`. With `protectsReplaced`, the filter of the outgoing set is protected even if it is `gone`.
  */
 export function afterReview(
   history: SettingsHistory,
   states: readonly SetState[],
   entry: CommandPosition,
+  protectsReplaced?: true,
 ): SettingsHistory {
   const sets = history.sets.map((set, at) => inState(set, states[at]!, entry.appendTimeMs))
   const current = sets.at(-1)!
@@ -212,8 +224,11 @@ export function afterReview(
   // If the outgoing current set is `gone`, drop it from the timeline. Otherwise a member that repeatedly joins and
   // leaves would fill the timeline.
   const kept = history.timeline.filter(([, id]) => id !== current.id || current.state !== 'gone')
+  const state =
+    current.state === 'gone' ? replacedState(current, restored, protectsReplaced) : current.state
+  const others = sets.slice(0, -1).filter((set) => set !== restored)
   return {
-    sets: [...sets.filter((set) => set !== restored), restored],
+    sets: [...others, inState(current, state, entry.appendTimeMs), restored],
     pinned: false,
     timeline: extended(kept, entry.index, restored.id),
   }

@@ -1,7 +1,7 @@
 // Settings of groups whose members are plain NATS clients, or libraries that do not name their settings.
 import { chunksOf, emptyChunks } from '@quorate/protocol'
 import { afterEach, expect, test } from 'vitest'
-import { groupSettingsLevel } from '../../src/limits/level.ts'
+import { groupSettingsLevel, sizeLevel } from '../../src/limits/level.ts'
 import type { TestClient } from './client.ts'
 import { TestCluster } from './cluster.ts'
 
@@ -113,7 +113,6 @@ test('callers of `next` are not members of the default settings that `next` regi
   member('b', { topic: 'jobs', ...us, reversible: true }).close()
   pass(10, () => next('jobs'))
   expect(groupAt('jobs')).toMatchObject(us)
-  expect(groupAt('jobs').protectedFilters).toBeUndefined()
 })
 
 test('a filter is protected if its member has joined but has not opened its session yet', () => {
@@ -139,6 +138,7 @@ test('the filter of a member that comes back after a long silence is protected a
   const first = member('a', { topic: 'jobs', ...eu, reversible: true })
   pass(70)
   const second = member('b', { topic: 'jobs', ...us, reversible: true })
+  pass(610, second.renew)
   expect(groupAt('jobs').protectedFilters).toBeUndefined()
   pass(10, first.renew, second.renew)
   expect(groupAt('jobs').protectedFilters).toEqual([eu.filter])
@@ -154,6 +154,15 @@ test('a filter is protected if the only node has just restarted and its members 
   client = cluster.client('n1')
   member('b', { topic: 'jobs', ...us, reversible: true })
   expect(groupAt('jobs').protectedFilters).toEqual([eu.filter])
+})
+
+test('below feature level 8, a join protects only a filter that has members, as older nodes do', () => {
+  cluster = TestCluster.ready('settings', 1, { level: sizeLevel - 1, levelMax: sizeLevel - 1 })
+  client = cluster.client('n1')
+  client.create('jobs', { partitions: 1 })
+  member('a', { topic: 'jobs', ...eu, reversible: true }).close()
+  member('b', { topic: 'jobs', ...us, reversible: true })
+  expect(groupAt('jobs').protectedFilters).toBeUndefined()
 })
 
 test('the topics of a running pattern consumer come under one rate limit when the cluster reaches the level', () => {

@@ -42,7 +42,11 @@ export function mismatchesOf(
     const parking = record.protectedFilters
       ? ` Records that match only an earlier filter are parked; list them with: quorate park ls ${record.name}`
       : ''
-    const text = `The members of group ${record.name} disagree on its settings for ${where}. ${compared}${parking}`
+    const isOverruled = own.filter && JSON.stringify(own.filter) !== JSON.stringify(record.filter)
+    const excluded = isOverruled
+      ? ' This consumer can receive records that its own filter excludes; to consume with two filters, use two groups.'
+      : ''
+    const text = `The members of group ${record.name} disagree on its settings for ${where}. ${compared}${excluded}${parking}`
     byText.set(text, byText.get(text) ?? [])
     byText.get(text)!.push(member)
   }

@@ -24,7 +24,7 @@ import {
   unwrap,
   withDeadline,
 } from '../../api/task.ts'
-import { groupSettingsLevel } from '../../limits/level.ts'
+import { groupSettingsLevel, sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { type JoinWish, joinWithoutChange } from '../../metadata/execute-join.ts'
 import { type GroupRecord, historyOf } from '../../metadata/group-record.ts'
@@ -223,7 +223,9 @@ class Joining {
     const displaced = this.#recordsToDisplace(id)
     const roll = yield* askAttendance(this.#context, displaced)
     const unused = [...own, ...roll.unusedSets(displaced)]
-    this.#own = { id, index: yield* this.#commit({ ...wish, context: { ...joinContext, unused } }) }
+    const protects = state.level >= sizeLevel && { protectsReplaced: true as const }
+    const context = { ...joinContext, unused, ...protects }
+    this.#own = { id, index: yield* this.#commit({ ...wish, context }) }
     return yield* this.#readAgain()
   }
 

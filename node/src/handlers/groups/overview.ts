@@ -25,6 +25,7 @@ import {
 } from './states.ts'
 
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers'>
+type PeerContext = Needs<'host' | 'cluster' | 'metadata' | 'peers'>
 
 interface Gathered extends GroupAtTopic {
   readonly partitions: readonly GroupPartition[]
@@ -72,8 +73,8 @@ function next(left: readonly GroupRecord[], told: number): { readonly next?: str
  * Asks the nodes for the state of the groups in `records`. It covers only as many from the start of the list as fit
  * in one page, but at least one.
  */
-function* gather(
-  context: Context,
+export function* gather(
+  context: PeerContext,
   records: readonly GroupRecord[],
   inDetail: boolean,
 ): Task<Gathered[]> {
@@ -89,7 +90,7 @@ function* gather(
   return told.map((group, index) => merged(context, group, viewsOf(index)))
 }
 
-function merged(context: Context, group: GroupAtTopic, views: readonly GroupHere[]): Gathered {
+function merged(context: PeerContext, group: GroupAtTopic, views: readonly GroupHere[]): Gathered {
   const { topic } = group
   const byTerm = views.flatMap(ledIn).sort((one, other) => one.term - other.term)
   const latest = new Map(byTerm.map((led) => [led.state.partition, led]))

@@ -42,12 +42,12 @@ describe('at one topic', () => {
     expect((await scene.group()).rate).toBeUndefined()
   })
 
-  test('a new version that starts after the old one has closed sets everything, and nothing is protected', async () => {
+  test('a new version that starts after the old one has closed sets everything, without a warning', async () => {
     const scene = await sceneOf(3)
     await (await scene.member('a', { ...eu, rate: '1/s' })).close()
     await scene.member('b', us)
     const { filter, rate, protectedFilters } = await scene.group()
-    expect([filter, rate, protectedFilters]).toEqual([us.filter, undefined, undefined])
+    expect([filter, rate, protectedFilters]).toEqual([us.filter, undefined, [eu.filter]])
     expect(mismatchesOf(scene)).toEqual([])
   })
 
@@ -129,6 +129,10 @@ describe('at one topic', () => {
       expect(text).toContain('filter {"region":"us"} and no rate')
       expect(text).toContain('The group uses filter {"region":"us"} and rate 5/s.')
     }
+    const overruled = warnings.filter((text) => text.includes('that its own filter excludes'))
+    expect(overruled).toEqual([
+      expect.stringContaining('This consumer asks for filter {"region":"eu"}'),
+    ])
     const asked = (await scene.group()).connected.map(({ settings }) => settings)
     expect(asked).toContainEqual(expect.objectContaining({ ...eu, rate: '5/s' }))
     expect(asked).toContainEqual(expect.objectContaining(us))
@@ -166,7 +170,7 @@ describe('with a pattern', () => {
     await scene.client.admin.createTopic('mail.b')
     await scene.cluster.advance('4s')
     const { filter, protectedFilters } = await groupAt(scene, 'mail.b')
-    expect([filter, protectedFilters]).toEqual([eu.filter, undefined])
+    expect([filter, protectedFilters]).toEqual([eu.filter, [us.filter]])
   })
 
   test('members whose group was removed before it had a topic all set their settings again', async () => {
