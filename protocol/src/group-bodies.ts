@@ -261,9 +261,9 @@ const detailFields = {
   /** The connected members. The list is limited to a few thousand, and `members` is the total. */
   connected: list(groupMember),
   /**
-   * Lists earlier filters whose members are still connected, or left less than ten minutes ago. A record that
-   * matches one of these but not the current filter is parked. The empty filter stands for a member without a
-   * filter.
+   * Lists the earlier filters that are still protected, because members use them or they were replaced recently. A
+   * record that matches one of these but not the current filter is parked. The empty filter stands for a member without
+   * a filter.
    */
   protectedFilters: optional(list(headerFilter)),
 }
@@ -303,7 +303,10 @@ const movedFields = {
   to: count,
   /** The number of already settled records that the reset delivers again. */
   repeated: optional(integer),
-  /** The number of unsettled records, parked records and dead letters that will never be delivered. */
+  /**
+   * The number of unsettled records that will never be delivered. Below feature level 8, it includes the parked records
+   * and dead letters before the new offset.
+   */
   skipped: optional(integer),
 }
 type MovedPartition = Shape<typeof movedFields>
@@ -311,6 +314,11 @@ type MovedPartition = Shape<typeof movedFields>
 const resetFields = {
   /** Lists the partitions in which the reset moved the group's offset. */
   partitions: list(object<MovedPartition>(movedFields)),
+  /**
+   * The numbers of dead letters and parked records that stay as they are, because the reset does not deliver them again.
+   * It is absent for a Kafka group, and below feature level 8, where a reset discards them.
+   */
+  kept: optional(inline({ deadLetters: count, parked: count })),
   /** Whether a connected member of the group has a store. It is absent if that is unknown, as when none is connected. */
   usesStore: optional(flag),
   /** True if the request has set `keepMarks`. */

@@ -40,7 +40,7 @@ export function addReset(group: CliCommand): void {
     .command('reset <group> <topic>')
     .clientOptions()
     .description(
-      "move a group's position in a topic; this discards its dead letters and parked records in the partitions that are reset; a native group can keep running, but the consumers of a Kafka group must be stopped first",
+      "move a group's position in a topic; dead letters and parked records are kept, except those that the reset delivers again; a native group can keep running, but the consumers of a Kafka group must be stopped first",
     )
     .option(
       '--to <position>',
@@ -104,7 +104,8 @@ function resetWish(options: WishOptions, nowMs: number = Date.now()): Wish {
   return {
     ...(options.to === undefined ? {} : { to: time ?? target(options.to, partition) }),
     ...(orderBy === undefined ? {} : { orderBy }),
-    ...(options.keepMarks === true ? { keepMarks: true } : {}),
+    // An explicit `false` turns off the library's warning, because the command prints its own.
+    keepMarks: options.keepMarks === true,
     ...(partition === undefined ? {} : { partition }),
   }
 }
@@ -146,13 +147,13 @@ function storeNote({ partitions, usesStore, keepsMarks }: GroupReset, group: str
   return `\nwarning: ${who} this reset overrides exactly-once processing: the handler does its database work again for each repeated record. With --keep-marks, it skips those that it has handled.`
 }
 
-function effect({ partitions, protocol }: GroupReset, { orderBy }: Wish): string {
+function effect({ partitions, protocol, kept }: GroupReset, { orderBy }: Wish): string {
   const sum = (name: 'repeated' | 'skipped'): number =>
     partitions.reduce((total, each) => total + (each[name] ?? 0), 0)
-  const change =
-    protocol === 'kafka'
-      ? 'replaces the committed offsets'
-      : 'discards attempts, dead letters and parked records'
+  const setAside = kept
+    ? `keeps ${counted(kept.deadLetters, 'dead letter')} and ${counted(kept.parked, 'parked record')}`
+    : 'discards attempts, dead letters and parked records'
+  const change = protocol === 'kafka' ? 'replaces the committed offsets' : setAside
   const moves = [
     `repeats ${counted(sum('repeated'), 'record')}`,
     `skips ${sum('skipped')}`,

@@ -74,6 +74,7 @@ import { type ListDelayedOptions, listDelayed } from './delayed.ts'
 import {
   byName,
   checkKeepsMarks,
+  warnOfRepeatedWork,
   describeGroup,
   describeMembers,
   type ResetGroupOptions,
@@ -502,10 +503,11 @@ export class Admin {
 
   /**
    * Moves a group to another position in a topic, and returns the old and new offset of each partition.
-   * The group may be running, but the results of its running handlers no longer count. The reset
-   * discards the attempt counts, dead letters and parked records of the partitions that it moves.
+   * The group may be running, but the results of its running handlers no longer count. Dead letters and parked
+   * records are delivered again if they lie at or after the new position. The others are kept, and counted in `kept`.
    *
-   * A consumer with a `store` does its database work again for every repeated message, unless you set `keepMarks`.
+   * A consumer with a `store` does its database work again for every repeated message, unless you set `keepMarks`. If
+   * such a consumer is connected and `keepMarks` is left out, the call emits a process warning.
    */
   async resetGroup(
     group: string,
@@ -519,7 +521,11 @@ export class Admin {
       const request = { ...names, body: { ...body, dryRun }, repeatable: dryRun }
       return adminCall(this.#core, { verb: 'group-reset', ...request }, settings)
     }
-    if (body.keepMarks !== true) return reset(body.dryRun === true, options)
+    if (body.keepMarks !== true) {
+      const done = await reset(body.dryRun === true, options)
+      if (!body.dryRun && options.keepMarks !== false) warnOfRepeatedWork(this.#core, group, done)
+      return done
+    }
     const preview = await reset(true, options)
     checkKeepsMarks(preview)
     return body.dryRun === true ? preview : reset(false, { ...options, timeout: leftMs() })

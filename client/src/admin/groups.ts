@@ -43,7 +43,7 @@ export interface ResetGroupOptions extends CallSettings {
   /**
    * Lets consumers with a `store` skip the repeated messages for which they still have marks. The records that those
    * handlers passed to `message.send` are sent again. Default: false, so the handler runs again for every repeated
-   * message, and repeats its database work.
+   * message, and repeats its database work. An explicit `false` turns off the process warning about that.
    */
   readonly keepMarks?: boolean
   /** Returns what the reset would do, without changing anything. Default: false. */
@@ -83,6 +83,15 @@ export function checkKeepsMarks({ keepsMarks }: GroupReset): void {
   if (keepsMarks === true) return
   const detail = 'a reset that keeps marks needs version 0.4.0 on every node; nothing was reset'
   throw new QuorateError('QUORATE_UNSUPPORTED', detail, { outcome: 'not-applied' })
+}
+
+/** Emits a process warning if the reset makes a connected consumer with a store repeat its database work. */
+export function warnOfRepeatedWork(core: ClientCore, group: string, reset: GroupReset): void {
+  if (!reset.usesStore || reset.partitions.every(({ repeated }) => repeated === 0)) return
+  core.environment.warn?.(
+    'QUORATE_INVALID_ARGUMENT',
+    `Group ${group} uses a store, and resetGroup has made it repeat the database work of records that it had handled. Set keepMarks to true to skip such records, or to false if you want the work repeated.`,
+  )
 }
 
 function target(to: NonNullable<ResetGroupOptions['to']>): NonNullable<GroupResetRequest['to']> {

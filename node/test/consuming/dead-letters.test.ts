@@ -183,15 +183,15 @@ test('a group that is removed and made again loses none of its new dead letters'
   expect((await copiesOf(scene)).map(({ value }) => value.number)).toEqual([0, 1])
 })
 
-test('a reset forgets the moved letters of its partitions, and a deleted topic all of its own', async () => {
+test('a reset forgets the moved letters that it repeats, and a deleted topic all of its own', async () => {
   const scene = await sceneOf(1, 2)
   const { admin } = scene.client
   const others = (await bury(scene, 10)).filter(({ message }) => message.partition === 1).length
   const reset = await admin.resetGroup('g', jobs, { to: { offsets: { 0: 1 } } })
   expect(reset.partitions).toEqual([
-    { partition: 0, from: 10 - others, to: 1, repeated: 9 - others, skipped: 1 },
+    { partition: 0, from: 10 - others, to: 1, repeated: 9 - others, skipped: 0 },
   ])
-  expect(await admin.listDeadLetters('g')).toHaveLength(others)
+  expect(await admin.listDeadLetters('g')).toHaveLength(others + 1)
   await admin.deleteTopic(jobs)
   await admin.createTopic(jobs, { partitions: 2 })
   await scene.member('a')

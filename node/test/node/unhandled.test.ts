@@ -16,7 +16,8 @@ function samplesOf(rig: GroupRig): string[] {
 
 // Guarantee 59.
 test('the metrics count unhandled records by reason, and dead letters in a series of their own', () => {
-  const rig = new GroupRig({ filter: { region: 'eu' } })
+  // Only a reset below feature level 8 skips dead letters.
+  const rig = new GroupRig({ filter: { region: 'eu' } }, { level: 7, levelMax: 7 })
   rig.send('ab')
   rig.send('c', eu)
   const member = rig.member()

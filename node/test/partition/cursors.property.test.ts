@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { limits } from '../../src/limits/limits.ts'
 import {
+  afterKeepingReset,
   afterReset,
   afterUnparking,
   type Cursor,
@@ -236,7 +237,12 @@ describe('a cursor that counts', () => {
       fc.property(ranges, ranges, ranges, offset, (filtered, displaced, replayed, to) => {
         const ended = progressed(counting, { ...nothing, ended: { filtered, displaced } }, 2)
         const cursor = afterUnparking(ended, replayed, true)
-        for (const each of [cursor, overtaken(cursor, to, 7), afterReset(cursor, to, span)]) {
+        for (const each of [
+          cursor,
+          overtaken(cursor, to, 7),
+          afterReset(cursor, to, span),
+          afterKeepingReset(cursor, to, span),
+        ]) {
           expect(restored(each)).toEqual(each)
           expect(stored(each)).toHaveLength(byteLengthOf(each))
         }
@@ -269,6 +275,8 @@ describe('a cursor entry', () => {
           { kind: 'progress', groupId: 9, ...step },
           { kind: 'start', groupId: large, offset: large },
           { kind: 'reset', groupId: 1, offset: large },
+          { kind: 'reset', groupId: 1, offset: large, keepsSetAside: true },
+          { kind: 'reset', groupId: 1, offset: large, keepsMarks: true, keepsSetAside: true },
           { kind: 'seen', groupId: 1 },
           { kind: 'overtake', groupId: 1, offset: 5, lost: large },
           { kind: 'drop', groupId: 1 },

@@ -76,9 +76,11 @@ test('an operator finds a dead letter, takes records from its group, pauses, mov
   expect(await watching.ended).toMatchObject({ exitCode: 0, stderr: '' })
 
   const reset = await quorate('group reset shipping parcels --to latest --partition 0 --yes')
-  expect(reset.stderr).toContain('repeats 0 records, skips 2, discards attempts, dead letters')
+  expect(reset.stderr).toContain(
+    'repeats 0 records, skips 1, keeps 1 dead letter and 0 parked records',
+  )
   expect((await quorate('group ls')).stdout).toMatch(
-    /^shipping +parcels +partition +yes +0 +0 +- +0 +0 +0$/m,
+    /^shipping +parcels +partition +yes +0 +0 +- +1 +0 +0$/m,
   )
   await quorate('group rm shipping --yes')
   await expect(described()).rejects.toMatchObject({ code: 'QUORATE_UNKNOWN_GROUP' })

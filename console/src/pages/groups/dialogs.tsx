@@ -113,7 +113,7 @@ const storeChoices = [
 
 const resetNotes = {
   native:
-    'A reset also discards the group’s dead letters and parked records in the partitions that it moves.',
+    'The group handles every record from the new position on, including dead letters and parked records.',
   kafka: 'A reset replaces the group’s committed offsets. Stop its consumers first.',
 }
 
@@ -214,7 +214,7 @@ function ResetPreview({ reset }: { reset: GroupReset }): VNode {
   const concernsStore = usesStore !== false && partitions.some(({ repeated }) => repeated !== 0)
   return (
     <>
-      {effectOf(reset)}{' '}
+      {effectOf(reset)} {setAsideNote(reset)}{' '}
       {concernsStore &&
         keepsMarks &&
         'A consumer with a store skips the records for which it still has marks, but sends the records from their message.send again.'}
@@ -227,6 +227,13 @@ function ResetPreview({ reset }: { reset: GroupReset }): VNode {
       )}
     </>
   )
+}
+
+function setAsideNote({ kept, protocol }: GroupReset): string {
+  if (protocol === 'kafka') return ''
+  if (kept === undefined) return 'The reset discards the dead letters and parked records there.'
+  if (kept.deadLetters + kept.parked === 0) return ''
+  return `It keeps ${counted(kept.deadLetters, 'dead letter')} and ${counted(kept.parked, 'parked record')}.`
 }
 
 function effectOf({ partitions }: GroupReset): string {

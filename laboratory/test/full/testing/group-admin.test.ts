@@ -199,7 +199,7 @@ describe('a reset', () => {
 })
 
 describe('dead letters', () => {
-  test('of all nodes come newest first, by filter and limit, until a reset forgets them', async () => {
+  test('of all nodes come newest first, by filter and limit, also after a reset has passed them', async () => {
     const { admin, producer, settled, failAll } = await withJobs(3, 3)
     await failAll()
     for (const [at, key] of [...'abcdef'].entries()) {
@@ -219,7 +219,7 @@ describe('dead letters', () => {
       { id: 'jobs/1/0', group: 'a', attempts: 1, value: 'é', headers: { trace: 'b' } },
     ])
     await admin.resetGroup('a', jobs, { to: 'latest' })
-    expect(await keys({})).toBe('')
+    expect(await keys({})).toBe('fedcba')
   })
 
   test('come whole, also where their JSON is larger than a payload', async () => {

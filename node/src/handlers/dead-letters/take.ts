@@ -5,7 +5,7 @@
 // dead letters. A replayed record that fails again is stored after the end offset, so the same operation does not
 // replay it twice.
 
-import { decodeLetterCopy, QuorateError } from '@quorate/protocol'
+import { decodeLetterCopy, QuorateError, type WalkedBatch } from '@quorate/protocol'
 import { compactRecord, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
@@ -119,10 +119,7 @@ function* step(context: Context, sweep: Sweep): Task<Swept> {
   return { count, next: unread === undefined ? undefined : [topicId, unread, end] }
 }
 
-/**
- * Reads the dead letters and selects those that match the filter's key and error. If time runs out, `unread` is the
- * offset of the first one that was not read.
- */
+/** Selects the dead letters that match the filter's key and error, as `readMatching` does. */
 function* byContent(
   index: DeadLetterIndex,
   filter: Filter,
@@ -130,11 +127,25 @@ function* byContent(
 ): Task<{ chosen: readonly IndexedDeadLetter[]; unread?: number | undefined }> {
   const test = contentTest(filter)
   if (test === undefined) return { chosen: letters }
+  return yield* readMatching(index, letters, (records, { offset }) =>
+    test(decodeLetterCopy(compactRecord(records, offset))),
+  )
+}
+
+/**
+ * Reads the dead letters and selects those that `test` accepts. It gets each with the batch of its copy. If time runs
+ * out, `unread` is the offset of the first one that was not read.
+ */
+export function* readMatching(
+  index: DeadLetterIndex,
+  letters: readonly IndexedDeadLetter[],
+  test: (records: WalkedBatch, letter: IndexedDeadLetter) => boolean,
+): Task<{ chosen: readonly IndexedDeadLetter[]; unread?: number | undefined }> {
   const deadline = yield* deadlineIn(readMs)
   const chosen: IndexedDeadLetter[] = []
   let read = 0
   const judge = (letter: IndexedDeadLetter, { records }: ReadyBatch): boolean => {
-    if (test(decodeLetterCopy(compactRecord(records!, letter.offset)))) chosen.push(letter)
+    if (test(records!, letter)) chosen.push(letter)
     read += 1
     return deadline.leftMs() > 0
   }

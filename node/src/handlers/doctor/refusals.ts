@@ -131,7 +131,7 @@ export function intakeRefuses({ topic, refusal, isLimited }: Facts): Finding | u
   const cause = `sends are ${isSlowed ? 'slowed' : 'refused'}, because ${why}`
   if (isSlowed || refusal.startsWith('QUORATE_BACKLOG_FULL')) {
     const raise = command('topic alter', topic.name, { '--max-backlog': 'COUNT' })
-    const advice = `let that group catch up, or raise the limit with ${inline(raise)}`
+    const advice = `let that group catch up, remove it if it is no longer used, or raise the limit with ${inline(raise)}`
     return finding('sends-refused', { cause, advice, look: command('doctor', topic.name) })
   }
   if (isLimited) return finding('sends-refused', { cause, advice: askOperators })

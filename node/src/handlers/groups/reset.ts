@@ -9,7 +9,7 @@ import { invalid, keptMarksLevel, s, type ValueOf } from '@quorate/protocol/priv
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest, CallResult } from '../../api/request.ts'
 import { all, deadlineIn, type Task, waitFor } from '../../api/task.ts'
-import { heldLevel } from '../../limits/level.ts'
+import { heldLevel, sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { startSchema } from '../../metadata/group-settings.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
@@ -22,7 +22,7 @@ import { reachLevel } from '../common/metadata.ts'
 import { cutText, some } from '../common/page.ts'
 import { callAll, servedBy } from '../common/peer-calls.ts'
 import { checkPartition } from '../common/topic-lookup.ts'
-import { forgetDeadLetters, forgetMethod } from '../dead-letters/forget.ts'
+import { forgetDeadLetters, forgetMethod, type ReportedReset } from '../dead-letters/forget.ts'
 import { refreshKafkaGroup, resetKafkaGroup } from '../kafka/group-admin.ts'
 import { changeGroup, checkNoMembers } from './change.ts'
 
@@ -49,6 +49,8 @@ const wantedSchema = s.inline({
   counted: s.optional(s.flag),
   /** It is set only if the requesting node has reached `keptMarksLevel`. */
   keepsMarks: s.optional(s.flag),
+  /** True if the parked records and dead letters must be kept. The requesting node has then reached `sizeLevel`. */
+  keepsSetAside: s.optional(s.flag),
 })
 const resultSchema = s.anyOf(
   s.inline({
@@ -58,6 +60,8 @@ const resultSchema = s.anyOf(
     repeated: s.integer,
     skipped: s.integer,
     moved: s.optional(s.integer),
+    /** It is present only if the request has set `keepsSetAside`. Otherwise `skipped` includes these records. */
+    setAside: s.optional(s.inline({ deadLetters: s.integer, parked: s.integer })),
     usesStore: s.optional(s.flag),
   }),
   s.inline({ partition: s.integer, code: errorCodeSchema, detail: s.text }),
@@ -73,20 +77,27 @@ const resetMethod: PeerMethod<ValueOf<typeof wantedSchema>, readonly Result[], C
   request: wantedSchema,
   reply: s.list(resultSchema),
   serve: servedBy(function* ({ groups, cluster: { level } }, request) {
-    const { groupId, targets, dryRun, counted, keepsMarks } = request
+    const { groupId, targets, dryRun, counted, keepsMarks, keepsSetAside } = request
     const kind = level.has(heldLevel) ? 'reset' : 'start'
     // The requester has reached `heldLevel`, but this node has not. A reset here would not increment the cursor's reset
     // counter, so a consumer with a store could skip the repeated records as already handled. Reset nothing for now:
     // the requester retries, and this node will soon reach that feature level.
     if (counted && kind === 'start') return []
+    if (keepsSetAside && !level.has(sizeLevel)) return []
+    const way = dryRun ? 'dry-run' : keepsSetAside ? 'keeping-reset' : kind
     const usesStore = groups.usesStore(groupId)
     const ofMembers = usesStore === undefined ? {} : { usesStore }
     const wanted = new Map(targets.map(({ partition, to }) => [partition, to]))
     function* reset(led: LedGroup): Task<Result> {
       const outcome = yield* waitFor<CallResult<PartitionReset>>((resume) =>
-        led.reset(wanted.get(led.partition)!, dryRun ? 'dry-run' : kind, resume, keepsMarks),
+        led.reset(wanted.get(led.partition)!, way, resume, keepsMarks),
       )
-      if ('value' in outcome) return { ...outcome.value, ...ofMembers }
+      if ('value' in outcome) {
+        if (keepsSetAside) return { ...outcome.value, ...ofMembers }
+        const { setAside, skipped, ...others } = outcome.value
+        const discarded = setAside.deadLetters + setAside.parked
+        return { ...others, skipped: skipped + discarded, ...ofMembers }
+      }
       const { code, detail = '' } = outcome.error
       return { partition: led.partition, code, detail: cutText(detail, detailBytesMax) }
     }
@@ -95,7 +106,7 @@ const resetMethod: PeerMethod<ValueOf<typeof wantedSchema>, readonly Result[], C
   }),
 }
 
-/** Resets the partitions, and then discards their dead letters. */
+/** Resets the partitions, and then discards the dead letters that the reset replaces. */
 function* resetPartitions(
   context: Context,
   request: ApiRequest<'group-reset'>,
@@ -104,7 +115,8 @@ function* resetPartitions(
   dryRun: boolean,
 ): Task<GroupReset> {
   const deadline = yield* deadlineIn(limits.groupStartWaitMs)
-  const moved = new Map<number, PartitionReset>()
+  const keepsSetAside = context.metadata().state.level >= sizeLevel
+  const moved = new Map<number, ReportedReset>()
   let anyStore: boolean | undefined
   const open = (): PartitionTarget[] => targets.filter(({ partition }) => !moved.has(partition))
   const openText = (): string => `${topic.name}/${some(open().map(({ partition }) => partition))}`
@@ -117,7 +129,8 @@ function* resetPartitions(
   }
   while (moved.size < targets.length) {
     const counted = context.cluster.level.has(heldLevel)
-    const wanted = { groupId: record.id, targets: open(), dryRun, counted, ...marksOf(request) }
+    const keeps = { ...marksOf(request), ...(keepsSetAside && { keepsSetAside }) }
+    const wanted = { groupId: record.id, targets: open(), dryRun, counted, ...keeps }
     const { answers, failures: errors } = yield* callAll(context, resetMethod, wanted)
     const results = answers.flat()
     for (const result of results) {
@@ -142,7 +155,9 @@ function* resetPartitions(
     }
   }
   const resets = [...moved.values()].sort((one, other) => one.partition - other.partition)
-  const reply = yield* forgetDeadLetters(context, record, resets, dryRun)
+  // The dry run that precedes a real reset only looks for errors, so it need not read the dead letters.
+  const readMs = dryRun === (request.body.dryRun === true) ? limits.adminTimeoutMs / 3 : 0
+  const reply = yield* forgetDeadLetters(context, record, resets, { dryRun, keepsSetAside, readMs })
   return { ...reply, ...(anyStore !== undefined && { usesStore: anyStore }), ...marksOf(request) }
 }
 

@@ -335,10 +335,11 @@ function groupTrace(
   failures.sort((one, other) => one.timestampMs - other.timestampMs)
   const { state, moved } = here ?? {}
   // A partition does not always record that it has moved a dead letter to `$dlq.<group>`. The record then looks
-  // settled, filtered or unknown, so a record in one of these states may also have a dead-letter copy.
+  // settled, filtered or unknown, so a record in one of these states may also have a dead-letter copy. So may an expired
+  // record, because a reset keeps its dead letter.
   const mayHaveCopy =
     moved !== undefined ||
-    ((state === 'settled' || state === 'filtered' || state === 'unknown') &&
+    ((state === 'settled' || state === 'filtered' || state === 'expired' || state === 'unknown') &&
       letterTopicOf(context.metadata().state, group) !== undefined)
   const { letter, gone } = memories.find((memory) => memory.letter !== undefined) ?? {}
   if (letter === null && moved !== undefined) {

@@ -11,9 +11,10 @@
 //          | 10:uint8 floor:uint64                ; the same for `unreplayed`
 //          | 13:uint8 from:uint64 to:uint64       ; a gap in the partition's offsets
 //          | 15:uint8                             ; the cursor's sets have the sparse form
+//          | 16:uint8 floor:uint64                ; the preceding spans are `unprotected`
 //          | 0:uint8 group:uint64 floor:uint64 seen:uint64 lost:uint64
 //
-// Kinds 9 to 13 are written from feature level 6 on, and kinds 14 and 15 from level 8 on.
+// Kinds 9 to 13 are written from feature level 6 on, and kinds 14 to 16 from level 8 on.
 import type { FieldReader } from '@quorate/protocol'
 import { type OffsetGap, OffsetGaps } from '@quorate/protocol/private'
 import { type Cursor, type Cut, everyOffset, noResets, type Resets } from './cursor.ts'
@@ -50,13 +51,14 @@ const Kind = {
   unreplayed: 10,
   gap: 13,
   sparse: 15,
+  unprotected: 16,
 } as const
 const [cursorBytes, errorBytes, movedBytes, resetsBytes, floorBytes] = [32, 2, 8, 16, 8]
 const gapBytes = 16
 export const cursorRowBytesMax = 1024
 
 /** The offset sets of a cursor that usually contain every offset. A checkpoint omits such a set while it is full. */
-const inverseSets = ['unparked', 'undisplaced', 'unreplayed'] as const
+const inverseSets = ['unparked', 'undisplaced', 'unreplayed', 'unprotected'] as const
 type InverseSet = (typeof inverseSets)[number]
 
 function storedSetsOf(cursor: Cursor): InverseSet[] {
@@ -177,6 +179,7 @@ export class CursorReader {
       unparked: inverse.unparked ?? everyOffset,
       undisplaced: inverse.undisplaced ?? everyOffset,
       unreplayed: inverse.unreplayed ?? everyOffset,
+      unprotected: inverse.unprotected ?? everyOffset,
       failures: all.length === 0 ? Failures.none : new Failures(all, errors),
       cuts: this.#cuts.splice(0),
       seenMs: reader.uint64(),

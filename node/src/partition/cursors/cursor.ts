@@ -25,7 +25,7 @@ export interface Cursor {
   readonly unparked: OffsetSet
   /**
    * Contains every offset except the displaced ones. A record is displaced, that is parked automatically, if
-   * the group's filter rejects it but a protected filter (an earlier one that members still used) matches it.
+   * the group's filter rejects it but a protected filter (an earlier one) matches it, or if it was protected by a reset.
    * Displaced records do not block retention. Invariant: no record is both displaced and parked by an
    * operator.
    */
@@ -35,6 +35,11 @@ export interface Cursor {
    * filter do not apply to those.
    */
   readonly unreplayed: OffsetSet
+  /**
+   * Contains every offset except the unsettled records that were parked or dead letters until a reset. If the ttl or the
+   * filter keeps such a record from being delivered, it is displaced instead of dropped.
+   */
+  readonly unprotected: OffsetSet
   readonly failures: Failures
   readonly cuts: readonly Cut[]
   /** The log time at which the group was last recorded as having a member. */
@@ -142,7 +147,8 @@ export function cursorAt(
 ): Cursor {
   const passed = withGaps(new OffsetSet(offset), gaps)
   const failures = Failures.none
-  const sets = { unparked: everyOffset, undisplaced: everyOffset, unreplayed: everyOffset }
+  const parking = { unparked: everyOffset, undisplaced: everyOffset }
+  const sets = { ...parking, unreplayed: everyOffset, unprotected: everyOffset }
   const nothingYet = { cuts: [], lost: 0, moved: 0, resets: noResets, endings: undefined }
   return { groupId, passed, gaps, failures, seenMs, ...sets, ...nothingYet, isSparse: false }
 }
@@ -180,7 +186,10 @@ export function endingsOf(cursor: Cursor, startOffset = 0): Endings {
   )
 }
 
-/** Returns the cursor after an operator has reset the group to `offset`. */
+/**
+ * Returns the cursor after a reset to `offset` that discards all parked records and dead letters. Leaders write such a
+ * reset only below feature level 8.
+ */
 export function afterReset(cursor: Cursor, offset: number, endOffset: number): Cursor {
   const endings = endingsBelow(cursor, offset, 'skipped', neededBelow(cursor, offset))
   return {
@@ -193,14 +202,44 @@ export function afterReset(cursor: Cursor, offset: number, endOffset: number): C
 }
 
 /**
+ * Returns the cursor after a reset to `offset` that loses no parked record and no dead letter. Those below the offset
+ * stay as they are, and the others become unsettled and protected.
+ */
+export function afterKeepingReset(cursor: Cursor, offset: number, endOffset: number): Cursor {
+  const { unparked, undisplaced, unreplayed, unprotected, failures } = cursor
+  const withoutKept = {
+    ...cursor,
+    unparked: everyOffset,
+    undisplaced: everyOffset,
+    failures: Failures.none,
+  }
+  const dead = rangesOf(failures.dead.map((failure) => failure.offset))
+  const setAside = [unparked, undisplaced, unprotected].map((set) => set.with([0, offset]))
+  return {
+    ...afterReset(withoutKept, offset, endOffset),
+    unparked: unparked.with([offset, beyondOffsets]),
+    undisplaced: undisplaced.with([offset, beyondOffsets]),
+    failures: Failures.none.with(failures.dead.filter((failure) => failure.offset < offset)),
+    unreplayed: unreplayed.with([0, offset]),
+    unprotected: setAside.reduce(intersection).without(dead).with([0, offset]),
+  }
+}
+
+/** Intersects two sets that lack few offsets. It visits only the pages of the set that lacks fewer. */
+function intersection(one: OffsetSet, other: OffsetSet): OffsetSet {
+  const [fuller, emptier] = one.size > other.size ? [one, other] : [other, one]
+  return emptier.without(fuller.gapsBetween(fuller.floor, beyondOffsets))
+}
+
+/**
  * Returns the cursor after the group has started at `offset`, or after the leader has rewound the group to it.
  * Records that are parked below that offset stay parked.
  */
 export function afterStart(cursor: Cursor, offset: number): Cursor {
-  const { groupId, seenMs, moved, resets, unreplayed, endings, isSparse } = cursor
+  const { groupId, seenMs, moved, resets, unreplayed, unprotected, endings, isSparse } = cursor
   const unparked = cursor.unparked.with([offset, beyondOffsets])
   const undisplaced = cursor.undisplaced.with([offset, beyondOffsets])
-  const kept = { moved, resets, unparked, undisplaced, unreplayed, isSparse }
+  const kept = { moved, resets, unparked, undisplaced, unreplayed, unprotected, isSparse }
   return {
     ...cursorAt(groupId, offset, seenMs, cursor.gaps),
     ...kept,
@@ -268,8 +307,10 @@ export function progressed(cursor: Cursor, progress: CursorProgress, seenMs: num
   const passed = cursor.passed.with(settled).with(deferred).with(rangesOf(dead))
   const failures = cursor.failures.with(progress.failures).without(settled)
   const unreplayed = withAll(cursor.unreplayed, settled, rangesOf(dead))
+  const unprotected = withAll(cursor.unprotected, settled, rangesOf(dead))
   const cuts = cutsAfter(cursor.cuts, progress.cuts)
-  return afterEnding({ ...cursor, passed, unreplayed, failures, cuts, seenMs }, progress.ended)
+  const after = { ...cursor, passed, unreplayed, unprotected, failures, cuts, seenMs }
+  return afterEnding(after, progress.ended)
 }
 
 /** Adds both lists of ranges to the set, and skips the work if the set already contains every offset. */
@@ -279,19 +320,20 @@ function withAll(inverse: OffsetSet, one: Ranges, other: Ranges = []): OffsetSet
 
 function afterEnding(cursor: Cursor, ended: Ended | undefined): Cursor {
   if (ended === undefined) return cursor
-  let { passed, undisplaced, unreplayed, failures } = cursor
+  let { passed, undisplaced, unreplayed, unprotected, failures } = cursor
   let endings = endingsOf(cursor)
   for (const kind of endKinds) {
     const ranges = ended[kind]
     if (ranges === undefined) continue
     passed = passed.with(ranges)
     unreplayed = withAll(unreplayed, ranges)
+    unprotected = withAll(unprotected, ranges)
     failures = failures.without(ranges)
     if (kind === 'displaced') undisplaced = undisplaced.without(ranges)
     else endings = withMark(endings, kind, ranges)
   }
   const lost = cursor.lost + countIn(ended.lost ?? [])
-  return { ...cursor, passed, undisplaced, unreplayed, failures, lost, endings }
+  return { ...cursor, passed, undisplaced, unreplayed, unprotected, failures, lost, endings }
 }
 
 function cutsAfter(cuts: readonly Cut[], changed: readonly Cut[]): readonly Cut[] {
@@ -307,6 +349,7 @@ export function afterRemoval(cursor: Cursor, removal: Removal): Cursor {
     passed: cursor.passed.with(settled).with(parked).without(uncut),
     unparked: cursor.unparked.without(parked),
     unreplayed: withAll(cursor.unreplayed, settled, parked),
+    unprotected: withAll(cursor.unprotected, settled, parked),
     failures: cursor.failures.without(settled).without(parked),
     cuts: cutsAfter(cursor.cuts, cuts),
   }
@@ -360,11 +403,15 @@ export function parkedPages(cursor: Cursor): number {
 }
 
 /**
- * Returns the size of the cursor's sets of unsettled records. A replayed record takes room in both `passed` and
- * `unreplayed`, so only the larger of those two counts.
+ * Returns the size of the cursor's sets of unsettled records. A replayed or protected record takes room in `passed` and
+ * in one more set, so only the largest set counts.
  */
 export function openPages(cursor: Cursor): number {
-  return Math.max(partlySettledPages(cursor), storedPages(cursor, cursor.unreplayed))
+  return Math.max(
+    partlySettledPages(cursor),
+    storedPages(cursor, cursor.unreplayed),
+    storedPages(cursor, cursor.unprotected),
+  )
 }
 
 /** Returns the size of all the cursor's sets. */
@@ -412,6 +459,7 @@ export function overtaken(cursor: Cursor, offset: number, lost: number): Cursor 
     unparked: cursor.unparked.with([0, offset]),
     undisplaced: cursor.undisplaced.with([0, offset]),
     unreplayed: cursor.unreplayed.with([0, offset]),
+    unprotected: cursor.unprotected.with([0, offset]),
   }
   const endings = endingsBelow(cursor, offset, 'lost', lost)
   return { ...cursor, passed, ...sets, failures, cuts, lost: cursor.lost + lost, endings }
@@ -419,8 +467,8 @@ export function overtaken(cursor: Cursor, offset: number, lost: number): Cursor 
 
 /** Throws if the sets, failures and cuts of a cursor contradict each other. */
 export function checkCursor(cursor: Cursor): void {
-  const { passed, unparked, undisplaced, unreplayed, failures, cuts } = cursor
-  for (const set of [passed, unparked, undisplaced, unreplayed]) set.checkInvariants()
+  const { passed, unparked, undisplaced, unreplayed, unprotected, failures, cuts } = cursor
+  for (const set of [passed, unparked, undisplaced, unreplayed, unprotected]) set.checkInvariants()
   let previous = -1
   for (const { offset, dead } of failures.all) {
     invariant(previous < offset, 'failures rise by offset')
@@ -471,9 +519,19 @@ export function openBelow({ passed, cuts, gaps }: Cursor, offset: number): numbe
 
 /** Counts the records below `offset` that are unsettled, parked, or dead letters not yet moved to `$dlq.<group>`. */
 export function neededBelow(cursor: Cursor, offset: number): number {
-  const dead = cursor.failures.dead.filter((failure) => failure.offset < offset)
-  const parked = cursor.unparked.missingBelow(offset) + cursor.undisplaced.missingBelow(offset)
-  return openBelow(cursor, offset) + dead.length + parked
+  const { deadLetters, parked } = setAsideBelow(cursor, offset)
+  return openBelow(cursor, offset) + deadLetters + parked
+}
+
+/** Counts the records below `offset` that are parked, and the dead letters not yet moved to `$dlq.<group>`. */
+export function setAsideBelow(
+  { failures, unparked, undisplaced }: Cursor,
+  offset: number,
+): { readonly deadLetters: number; readonly parked: number } {
+  return {
+    deadLetters: failures.dead.filter((failure) => failure.offset < offset).length,
+    parked: unparked.missingBelow(offset) + undisplaced.missingBelow(offset),
+  }
 }
 
 function cutBelow({ from, to, count }: Cut, offset: number, gaps: OffsetGaps): number {

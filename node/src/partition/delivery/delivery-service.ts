@@ -224,6 +224,11 @@ export class DeliveryService implements LeaderService, LedPartition {
     return this.#node.level.has(sizeLevel)
   }
 
+  /** True once the cluster has the feature level at which a reset can keep parked records and dead letters. */
+  get mayKeepSetAside(): boolean {
+    return this.#node.level.has(sizeLevel)
+  }
+
   /** True once all nodes can deliver the survivors of compaction to native groups. */
   get maySeekSurvivors(): boolean {
     return this.#node.level.has(sizeLevel)

@@ -30,6 +30,7 @@ import {
   openBelow,
   passedEnd,
   scatteredPages,
+  setAsideBelow,
 } from '../cursors/cursor.ts'
 import { noEndings } from '../cursors/endings.ts'
 import type { Failure } from '../cursors/failures.ts'
@@ -379,7 +380,9 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     if (this.group.orderBy === 'key' || this.cursor.cuts.length === 0) return new HandOut(this)
     // The cursor has `cuts`, which need `orderBy: 'key'`. Rewinding the group removes them. That repeats
     // records but loses none.
-    this.#startAt(firstUnsettled(this.cursor))
+    const offset = firstUnsettled(this.cursor)
+    if (this.#led.mayKeepSetAside) this.#startAt(offset, 'keeping-reset', true)
+    else this.#startAt(offset, 'start', false)
     return undefined
   }
 
@@ -429,10 +432,13 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     this.#roster.wake()
   }
 
-  #startAt(offset: number, kind: 'start' | 'reset' = 'start', keepsMarks = false): void {
+  #startAt(offset: number, way: Exclude<ResetWay, 'dry-run'>, keepsMarks: boolean): void {
     this.beginCounting()
     this.abandoned.clear()
-    this.writer.add({ kind, ...(keepsMarks && { keepsMarks }), groupId: this.group.id, offset })
+    const keepsSetAside = way === 'keeping-reset'
+    const keeps = { ...(keepsMarks && { keepsMarks }), ...(keepsSetAside && { keepsSetAside }) }
+    const kind = keepsSetAside ? 'reset' : way
+    this.writer.add({ kind, ...keeps, groupId: this.group.id, offset })
     this.beginAnew()
   }
 
@@ -620,6 +626,7 @@ function resetTo(machine: PartitionMachine, context: GroupContext, to: number): 
   const settledBelow = (end: number): number =>
     cursor.gaps.recordsBetween(to, end) - (openBelow(cursor, end) - openBelow(cursor, to))
   const repeated = withoutRemoved(machine, logStart, to, endOffset, settledBelow)
-  const skipped = neededOf(machine, logStart, cursor, to)
-  return { partition, from: firstOpen(cursor), to, repeated, skipped }
+  const setAside = setAsideBelow(cursor, to)
+  const skipped = neededOf(machine, logStart, cursor, to) - setAside.deadLetters - setAside.parked
+  return { partition, from: firstOpen(cursor), to, repeated, skipped, setAside }
 }

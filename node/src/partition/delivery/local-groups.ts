@@ -82,8 +82,8 @@ export interface LedGroup {
   readonly isAgeStale: boolean
   describe(done: (state: GroupPartition) => void): void
   /**
-   * Moves the group to `to`. This ends all leases, and forgets failed attempts and the dead letters that are
-   * not in `$dlq.<group>` yet. `done` is called after the commit, or with QUORATE_OFFSET_OUT_OF_RANGE,
+   * Moves the group to `to`. This ends all leases, and forgets failed attempts. `way` says what becomes of the parked
+   * records, and of the dead letters that are not in `$dlq.<group>` yet. `done` is called after the commit, or with QUORATE_OFFSET_OUT_OF_RANGE,
    * QUORATE_NOT_LEADER, QUORATE_UNKNOWN_OUTCOME or a read error. With `keepsMarks`, consumers' stores still recognise
    * the repeated records.
    */
@@ -103,8 +103,11 @@ export interface LedGroup {
 }
 
 export type ResetTarget = GroupStart | { readonly offset: number }
-/** The kind of cursor change that a reset writes, which depends on the feature level. A dry run writes none. */
-export type ResetWay = 'start' | 'reset' | 'dry-run'
+/**
+ * The kind of cursor change that a reset writes, which depends on the feature level. A dry run writes none. Only
+ * `keeping-reset`, which needs feature level 8, keeps the parked records and dead letters below the new offset.
+ */
+export type ResetWay = 'start' | 'reset' | 'keeping-reset' | 'dry-run'
 
 export interface PartitionReset {
   readonly partition: number
@@ -112,12 +115,11 @@ export interface PartitionReset {
   readonly to: number
   /** The number of settled records that will be delivered again. */
   readonly repeated: number
-  /**
-   * The number of unsettled records, parked records and dead letters that the reset skips, and that will
-   * never be delivered.
-   */
+  /** The number of unsettled records below `to`, which will never be delivered. */
   readonly skipped: number
-  /** The number of dead letters that had already moved to `$dlq.<group>`. `skipped` does not include them. */
+  /** The numbers of parked records below `to`, and of the dead letters there that are not in `$dlq.<group>` yet. */
+  readonly setAside: { readonly deadLetters: number; readonly parked: number }
+  /** The number of dead letters that had already moved to `$dlq.<group>`. `setAside` does not include them. */
   readonly moved?: number
 }
 

@@ -10,8 +10,8 @@ import type { GroupContext } from './group-context.ts'
 import { isFilterable, type RecordTest, recordTest } from './header-filter.ts'
 
 /**
- * Why the group's filter rejects a record. `displaced` means that a protected filter (an earlier one that
- * members still used) matches it, so the record is parked instead of dropped.
+ * Why the group's filter rejects a record. `displaced` means that a protected filter (an earlier one)
+ * matches it, so the record is parked instead of dropped.
  */
 export type Refusal = 'filtered' | 'displaced'
 export type Unwanted = Refusal | 'expired' | 'unreadable'
@@ -70,23 +70,25 @@ export function isExpired(context: GroupContext, expiryMs: number): boolean {
 }
 
 /**
- * Returns the reason to store for a record that is not delivered. A `displaced` record is normally parked,
+ * Returns the reason to store for a record that is not delivered. One that was parked or a dead letter until a
+ * reset is `displaced`, instead of filtered or expired. A `displaced` record is normally parked,
  * but counts as `lost` if the cursor has no room for that, so that delivery continues. Unsettled records
  * take none of that room, because their own limit is higher and they could otherwise fill it alone.
  */
-export function endKindOf(cursor: Cursor, why: Unwanted): EndKind {
-  return why === 'displaced' && parkedPages(cursor) >= limits.scatteredPagesMax ? 'lost' : why
+export function endKindOf(cursor: Cursor, why: Unwanted, offset: number): EndKind {
+  if (why === 'unreadable' || (why !== 'displaced' && cursor.unprotected.has(offset))) return why
+  return parkedPages(cursor) >= limits.scatteredPagesMax ? 'lost' : 'displaced'
 }
 
 /** Settles a filtered, expired or unreadable record with the next cursor entry, and counts it. */
 export function endUnwanted(context: GroupContext, why: Unwanted, offset: number): void {
   const progress = context.writer.progressOf(context.group.id)
-  const kind = endKindOf(context.cursor, why)
+  const kind = endKindOf(context.cursor, why, offset)
   if (kind === 'lost') context.probe.reached('limit.parked-pages')
   if (context.isCounting) progress.ended.add(kind, offset)
   else progress.settled.push(offset)
   context.flow.passedOver += 1
-  if (why !== 'expired') return
+  if (kind !== 'expired') return
   context.flow.expired += 1
   context.counts.expired += 1
 }

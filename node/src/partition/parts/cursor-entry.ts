@@ -13,7 +13,8 @@
 //            | offset:number | offset:number    ; 16 count, 17 lose-letters,
 //            | ranges | ranges                  ; 18 discard as dropped, 19 discard as skipped
 //            | offset:number                ; from level 7 on: 20 reset that keeps marks
-//            |                              ; from level 8 on: 21 sparse
+//            |                              ; from level 8 on: 21 sparse,
+//            | offset:number | offset:number    ; 22 and 23 like 10 and 20, but keeping what is set aside
 //   ended    = count:number *(kind:uint8 ranges)    ; the kind is an index into `endKinds`
 //   removal  = ranges(settled) ranges(parked) ranges(uncut) count:number *cut
 //   progress = ranges(settled) ranges(deferred) count:number *text:string count:number *failure
@@ -36,8 +37,16 @@ export type CursorChange = { readonly groupId: number } & (
   | ({ readonly kind: 'progress' } & CursorProgress)
   /** The group starts or restarts at this offset, and its earlier progress is forgotten. */
   | { readonly kind: 'start'; readonly offset: number }
-  /** Works like `start`, and is counted among the cursor's resets unless `keepsMarks` is set. */
-  | { readonly kind: 'reset'; readonly offset: number; readonly keepsMarks?: true }
+  /**
+   * Works like `start`, and is counted among the cursor's resets unless `keepsMarks` is set. It discards the parked
+   * records and dead letters unless `keepsSetAside` is set.
+   */
+  | {
+      readonly kind: 'reset'
+      readonly offset: number
+      readonly keepsMarks?: true
+      readonly keepsSetAside?: true
+    }
   /** Records that the group has a member at the time of this entry, so that it does not count as idle. */
   | { readonly kind: 'seen' }
   | { readonly kind: 'drop' }
@@ -91,10 +100,14 @@ const kinds = [
   'skipped',
   'reset+marks',
   'sparse',
+  'reset+set-aside',
+  'reset+marks+set-aside',
 ] as const
 
 function storedKindOf(change: CursorChange): (typeof kinds)[number] {
   if (change.kind === 'discard') return change.reason ?? change.kind
+  if ('keepsSetAside' in change)
+    return 'keepsMarks' in change ? 'reset+marks+set-aside' : 'reset+set-aside'
   if ('keepsMarks' in change) return 'reset+marks'
   return 'ended' in change ? `${change.kind}+ended` : change.kind
 }
@@ -135,6 +148,10 @@ function readChange(reader: FieldReader): CursorChange {
     return { kind: 'discard', groupId, ranges: readRanges(reader), reason: kind }
   if (kind === 'reset+marks')
     return { kind: 'reset', groupId, offset: readNumber(reader), keepsMarks: true }
+  if (kind === 'reset+set-aside' || kind === 'reset+marks+set-aside') {
+    const marks = kind === 'reset+marks+set-aside' && { keepsMarks: true as const }
+    return { kind: 'reset', groupId, offset: readNumber(reader), ...marks, keepsSetAside: true }
+  }
   if (kind === 'seen' || kind === 'drop' || kind === 'forget' || kind === 'sparse')
     return { kind, groupId }
   if (kind === 'start' || kind === 'reset' || kind === 'count' || kind === 'lose-letters')

@@ -6,6 +6,7 @@
 import { chunksOf, type FieldReader, QuorateError } from '@quorate/protocol'
 import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import {
+  afterKeepingReset,
   afterMove,
   afterRemoval,
   afterReset,
@@ -182,7 +183,8 @@ export class Cursors implements Part<void> {
     if (change.kind === 'start') return { ...afterStart(cursor, change.offset), seenMs: nowMs }
     if (change.kind === 'reset') {
       const kept = change.keepsMarks && { resets: cursor.resets }
-      return { ...afterReset(cursor, change.offset, endOffset), ...kept, seenMs: nowMs }
+      const after = change.keepsSetAside ? afterKeepingReset : afterReset
+      return { ...after(cursor, change.offset, endOffset), ...kept, seenMs: nowMs }
     }
     if (change.kind === 'count') return { ...cursor, endings: endingsOf(cursor, change.offset) }
     if (change.kind === 'sparse') return { ...cursor, isSparse: true }

@@ -182,7 +182,7 @@ export class OpenWalk implements Walk {
       return false
     }
     const why = this.#sieve.whyUnwanted(records, offset)
-    if (why !== undefined) step.unwanted.push({ offset, kind: endKindOf(step.cursor, why) })
+    if (why !== undefined) step.unwanted.push({ offset, kind: endKindOf(step.cursor, why, offset) })
     else {
       if (step.room.bytes !== undefined) {
         step.bytes += records.byteLengthOf(offset)

@@ -176,7 +176,7 @@ test('floods in front of parked records keep their order while new records of th
   expect([scene.starts.length, outOfOrder(scene.starts)]).toEqual([1200, []])
 })
 
-test('dropped records never come; a reset forgets what is parked, and says so', async () => {
+test('dropped records never come, and a reset past the other parked records keeps them', async () => {
   const scene = await backlogOf(10)
   const { admin } = scene.client
   await admin.parkGroup('g')
@@ -188,8 +188,8 @@ test('dropped records never come; a reset forgets what is parked, and says so', 
   await scene.settled()
   expect(numbersOf(scene.starts).sort()).toEqual([4, 5])
   const reset = await admin.resetGroup('g', jobs, { to: 'latest' })
-  expect(reset.partitions).toMatchObject([{ skipped: 4 }])
-  expect(await admin.listParked('g')).toEqual([])
+  expect(reset).toMatchObject({ partitions: [{ skipped: 0 }], kept: { parked: 4 } })
+  expect((await scene.group()).parked).toBe(4)
 })
 
 test.each([

@@ -51,12 +51,12 @@ test('each reason is counted and traced, also after a failover and a restart', a
     expect(await countsOf(scene)).toEqual({
       dropped: 1,
       forwarded: 1,
-      skipped: 2,
+      skipped: 1,
       expired: 1,
       filtered: 1,
     })
     expect((await statesOf(scene, range(8))).join(' ')).toBe(
-      'before-start dropped forwarded skipped skipped expired filtered settled',
+      'before-start dropped forwarded parked skipped expired filtered settled',
     )
   }
   await check()
@@ -106,7 +106,7 @@ test('records that retention takes stay counted after a reset, and a trace names
 })
 
 // Guarantee 59.
-test('dead letters that are removed, skipped or taken by retention are counted', async () => {
+test('dead letters that are removed or taken by retention are counted', async () => {
   const scene = await backlogOf(4)
   const { cluster, client } = scene
   const member = await scene.member('a', {}, kill)
@@ -121,8 +121,8 @@ test('dead letters that are removed, skipped or taken by retention are counted',
   await cluster.stop('n1')
   await cluster.restart('n1')
   await cluster.advance('3s')
-  expect(await countsOf(scene)).toEqual({ dropped: 1, skipped: 1, lost: 1 })
-  expect(await statesOf(scene, range(4))).toEqual(['dropped', 'skipped', 'lost', 'settled'])
+  expect(await countsOf(scene)).toEqual({ dropped: 1, lost: 2 })
+  expect(await statesOf(scene, range(4))).toEqual(['dropped', 'lost', 'lost', 'settled'])
 })
 
 // Guarantee 59.
@@ -152,7 +152,8 @@ test('the records of a flooding key are counted once, whatever the leader or the
   await failOver(scene)
   await scene.settled()
   expect([...scene.done]).toEqual(range(50).map((each) => 4 * each))
-  expect(await countsOf(scene)).toEqual({ filtered: 100, expired: 50 })
+  expect(await countsOf(scene)).toEqual({ filtered: 50, expired: 50 })
+  expect((await scene.group()).parked).toBe(50)
 })
 
 test('a blocked record names the record that it waits for', async () => {
@@ -204,7 +205,8 @@ test('a replay delivers parked records whatever their ttl and the filter, also t
   expect([[...scene.done].sort(), await countsOf(scene)]).toEqual([range(5), {}])
   await admin.resetGroup('g', jobs, { to: 'earliest' })
   await scene.settled()
-  expect(await countsOf(scene)).toEqual({ filtered: 5 })
+  // The filter applies again. The records are parked, because the group's first member had no filter.
+  expect([(await scene.group()).parked, await countsOf(scene)]).toEqual([5, {}])
 })
 
 // Guarantee 57.

@@ -194,11 +194,12 @@ test.each([
   'a reset that meets %s is repeated only where it was surely not done',
   (code, asked, outcome) => {
     const resets: number[] = []
+    const setAside = { deadLetters: 0, parked: 0 }
     const context = leading(2, (partition) => ({
       reset: (_to, way, done) => {
         const dryRun = way === 'dry-run'
         if (!dryRun && resets.push(partition) === 2) done({ error: new QuorateError(code) })
-        else done({ value: { partition, from: 1, to: 0, repeated: 1, skipped: 0 } })
+        else done({ value: { partition, from: 1, to: 0, repeated: 1, skipped: 0, setAside } })
       },
     }))
     const request = call(context, 'group-reset', { to: 'earliest' })
