@@ -9,6 +9,18 @@ test('combined plans keep their meaning as JSON', () => {
   for (const plan of plans) expect(parsePlan(JSON.parse(JSON.stringify(plan)))).toEqual(plan)
 })
 
+test('odd seeds above 500 roll a deploy back, and reset a group whose records fail', () => {
+  for (const seed of [501, 503, 1_000_001]) {
+    const { steps, combined } = parsePlan(
+      JSON.parse(JSON.stringify(planOfSeed(seed, 'sim-combined'))),
+    )
+    const faults = steps.map(({ fault }) => fault)
+    expect(faults).toEqual(expect.arrayContaining(['park-records', 'reset-group']))
+    expect(faults.filter((fault) => fault === 'deploy' || fault === 'add-member')).not.toEqual([])
+    expect(combined?.groups[0]?.terminalPerMille).toBeGreaterThan(0)
+  }
+})
+
 test('a combined plan is refused with a wrong clock, or with a version out of range', () => {
   const jump = { atMs: 0, fault: 'jump-clock', target: 'all', forMs: 100 }
   expect(() => parsePlan({ ...first, steps: [jump] })).toThrow('cannot be used with clock faults')

@@ -11,7 +11,10 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     name: 'expiry-passed-on',
     harm: 'a reminder inherits the expiry of the message whose headers it was given',
     patches: [
-      inFile('client/src/producer/send.ts')('if (!isPassedOn(header, headers, topic, isGiven(ttl))) list', 'list'),
+      inFile('client/src/producer/send.ts')(
+        'if (!isPassedOn(header, headers, topic, isGiven(ttl))) list',
+        'list',
+      ),
     ],
     says: /although it was sent without a ttl/,
   },
@@ -26,6 +29,23 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'the filter of the newest member drops the records that another member wants',
     patches: [inHistory('if (filter === undefined) return []', 'return []')],
     says: /although a member wants it/,
+  },
+  {
+    name: 'rollback-drops-backlog',
+    harm: 'a filter that is replaced after its members have closed loses the records that only it matches',
+    patches: [inHistory('return protects && JSON', 'return false && JSON')],
+    says: /although a member wants it/,
+  },
+  {
+    name: 'reset-discards-set-aside',
+    harm: 'a reset discards the dead letters and parked records that it does not deliver again',
+    patches: [
+      inFile('node/src/handlers/groups/reset.ts')(
+        'context.metadata().state.level >= sizeLevel',
+        'false',
+      ),
+    ],
+    says: /is discarded by a reset/,
   },
   {
     name: 'settings-outlive-member',

@@ -30,8 +30,13 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-groups': { plansMin: 20, plansMax: 120, chosenSeeds: [21, 24, 33, 59, 125, 201] },
   // These seeds draw each scene, and a few plans of other kinds.
   'sim-held': { plansMin: 20, plansMax: 120 },
-  // Seed 73 detects the mutant `settings-outlive-member`.
-  'sim-combined': { plansMin: 24, plansMax: 240, chosenSeeds: [73], promisingSeeds: [56, 67] },
+  // Seed 73 detects the mutant `settings-outlive-member`. Seeds 505 to 517 roll a deploy back, and reset a group.
+  'sim-combined': {
+    plansMin: 27,
+    plansMax: 240,
+    chosenSeeds: [73, 505, 515, 517],
+    promisingSeeds: [56, 67],
+  },
   // These seeds draw one plan of each kind but `sim-life`.
   'sim-fabric': { plansMin: 9, plansMax: 9 },
   // These seeds build on every kind but `sim-life`. With the promising ones, a node receives timers in a snapshot.
@@ -60,7 +65,7 @@ const firstPlans: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-life': 1,
   'sim-groups': 8,
   'sim-held': 8,
-  'sim-combined': 8,
+  'sim-combined': 11,
   'sim-fabric': 3,
   'sim-timers': 4,
   'sim-zones': 2,
@@ -99,7 +104,9 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
     'combined handled': 20 * runs,
     ...atLeastOnce('combined', [
       ...['filtered', 'expired', 'skipped', 'lost', 'dropped', 'forwarded', 'parked', 'displaced'],
-      ...['dead letters', 'dead letters replayed', 'dead letters skipped'],
+      ...['dead letters', 'dead letters replayed', 'displaced after a rollback'],
+      ...['dead letters below a reset', 'dead letters repeated by a reset'],
+      ...['parked or dead records kept by a reset', 'parked again after a reset'],
       ...['parked records replayed', 'replayed with a ttl', 'handled after a replay'],
       ...['headers passed on', 'loops that broke', 'loops that threw'],
       ...['sends refused while degraded', 'rates measured', 'disagreements resolved', 'upgrades'],

@@ -20,6 +20,7 @@ import { membershipPlans } from './membership-plans.ts'
 import { mistakePlans } from './mistake-plans.ts'
 import { mixedPlans } from './mixed-plans.ts'
 import { type PlanKind, planKinds } from './plan-kinds.ts'
+import { hasRecovery, withRecovery } from './recovery-plans.ts'
 import { shapedPlans } from './shaped-plans.ts'
 import { soakPlans } from './soak-plans.ts'
 import { streamsPlans } from './streams-plans.ts'
@@ -84,7 +85,10 @@ function planInTurn(seed: number, kinds: readonly PlanKind[]): Plan {
 }
 
 export function planOfSeed(seed: number, kind: PlanKind = 'sim'): Plan {
-  return withDrawnTables(withDrawnEvictions(drawnPlan(seed, kind), seed), seed)
+  const drawn = drawnPlan(seed, kind)
+  const plan =
+    kind === 'sim-combined' && hasRecovery(seed) ? draw(withRecovery(drawn), seed) : drawn
+  return withDrawnTables(withDrawnEvictions(plan, seed), seed)
 }
 
 function drawnPlan(seed: number, kind: PlanKind = 'sim'): Plan {

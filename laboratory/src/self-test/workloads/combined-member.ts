@@ -2,7 +2,7 @@
 // at a time as a `for await` loop does. Its work may fail, leave the loop, or pass the message's headers on
 // to a delayed send. combined-group.ts starts and replaces it.
 import { type ConsumerCore, type Lease, streamRecord, type Work } from '@quorate/client/testing'
-import { groupSettingsLevel } from '@quorate/node/limits/level'
+import { groupSettingsLevel, sizeLevel } from '@quorate/node/limits/level'
 import { letterTopicName, type QuorateError, replayPartition } from '@quorate/protocol'
 import type { PlannedGroup } from '../../simulator/checkers/end-account.ts'
 import type { MemberIncarnation } from '../../simulator/checkers/member-history.ts'
@@ -51,6 +51,7 @@ export class CombinedMember {
       version,
       nowMs,
       cluster.combined.allHave(groupSettingsLevel),
+      cluster.combined.allHave(sizeLevel),
     )
     this.#trace('joins', version)
     this.core = client.core.consumer(

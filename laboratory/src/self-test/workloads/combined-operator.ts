@@ -2,6 +2,7 @@
 // `group rm` and the other commands, from a client that never crashes. It records commands such as `group
 // park` in the group's `asked` set, so that checkers/end-ledger.ts can report changes that nobody asked for.
 import { simulatedEpochMs } from '@quorate/actors/testing'
+import { sizeLevel } from '@quorate/node/limits/level'
 import {
   apiSubject,
   type DeadLettersTaken,
@@ -79,6 +80,7 @@ export class CombinedOperator {
     const timeMs = Math.floor(simulatedEpochMs + nowMs) - Number(backMs)
     const targets = backMs === undefined ? ['earliest', 'latest'] : [{ timeMs }]
     const to = targets[random.integer('reset-group', targets.length)]
+    if (!this.#cluster.combined.allHave(sizeLevel)) group.resetsMayDiscard = true
     const all = this.topicsOf(group).map((topic) =>
       this.command('group-reset', group, topic, { to }),
     )

@@ -25,6 +25,8 @@ export interface PlannedGroup {
   readonly members: MemberHistory
   /** The commands that the operator has sent for the group. */
   readonly asked: Set<string>
+  /** Set once a reset was asked for below feature level 8, where it discards parked records and dead letters. */
+  resetsMayDiscard?: true
   /** The times at which nodes delivered records to the group, in ascending order. */
   readonly deliveriesMs: number[]
 }
@@ -39,6 +41,8 @@ export interface RecordEntry {
   state: TrackedRecordState
   /** Whether an operator has replayed the record. If so, it must not be filtered out or expire. */
   isReplayed: boolean
+  /** Whether the record was parked or a dead letter until a reset. If so, it is parked instead of filtered or expired. */
+  isProtected: boolean
   /** The Raft terms of the leases under which a member has acknowledged the record. */
   readonly ackedIn: Set<number>
 }
@@ -61,6 +65,8 @@ export class EndAccount {
   counts: EndCounts | undefined
   /** How many parked records the operator has replayed. */
   replayed = 0
+  /** The lowest offset to which the group was ever reset. */
+  lowestResetOffset = Infinity
   /** The first offset that the group reads. It is Infinity for a dead-letter queue. */
   #from: number
   /**
@@ -81,6 +87,7 @@ export class EndAccount {
     const entry = this.#entries.get(offset) ?? {
       state: offset < this.#from ? 'ended' : 'open',
       isReplayed: false,
+      isProtected: false,
       ackedIn: new Set(),
     }
     this.#entries.set(offset, entry)
@@ -105,11 +112,22 @@ export class EndAccount {
     else if (reason === 'lost') this.#lostBefore += records
   }
 
-  /** Resets the group to `offset`, and forgets the state of every record. `counts` is kept. */
-  restartAt(offset: number): void {
+  /**
+   * Resets the group to `offset`, and forgets the state of every record. `counts` is kept. With `keepsSetAside`, parked
+   * records and dead letters stay as they are below the offset, and are protected from there on.
+   */
+  restartAt(offset: number, keepsSetAside: boolean): void {
+    const before = keepsSetAside ? [...this.#entries] : []
     this.#from = offset
+    this.lowestResetOffset = Math.min(this.lowestResetOffset, offset)
     this.#lostBefore = 0
     this.#entries.clear()
+    for (const [at, { state, isReplayed, isProtected }] of before) {
+      if (state === 'ended') continue
+      if (at < offset) this.at(at).state = state === 'open' ? 'ended' : state
+      else if (state === 'open') Object.assign(this.at(at), { isReplayed, isProtected })
+      else this.at(at).isProtected = true
+    }
   }
 
   nameOf(offset: number): string {

@@ -115,7 +115,7 @@ export class EndLedger {
         break
       case 'start':
       case 'reset':
-        this.#reset(account, change.offset)
+        this.#reset(account, change.offset, 'keepsSetAside' in change)
         break
       case 'overtake':
         this.#overtake(account, change)
@@ -156,13 +156,14 @@ export class EndLedger {
     const end = (ranges: Ranges, ...endings: readonly Ending[]): void => {
       for (const offset of offsetsOf(ranges)) this.#end(account, offset, endings, decided)
     }
-    if (change.ended !== undefined) account.beginCounting()
     // Below feature level 6, an entry does not say why a record was settled, so the record may also have been
-    // filtered or have expired.
+    // filtered or have expired. That includes the first entry that gives reasons, because the leader may have gathered
+    // a part of it before the upgrade.
     const unnamed = account.counts === undefined ? (['filtered', 'expired'] as const) : []
     if (!isRemoval) end(change.settled, 'handled', ...unnamed)
-    else if (account.counts !== undefined) end(change.settled, 'handled')
+    else if (account.counts !== undefined || change.ended) end(change.settled, 'handled')
     else for (const offset of offsetsOf(change.settled)) this.#removed(account, offset, decided)
+    if (change.ended !== undefined) account.beginCounting()
     for (const [ending, ranges] of Object.entries(change.ended ?? {})) end(ranges, ending as Ending)
     if (isRemoval) end(change.parked, 'parked')
     for (const { offset, dead } of isRemoval ? [] : change.failures) {
@@ -207,6 +208,12 @@ export class EndLedger {
     }
     const entry = account.at(offset)
     this.note(ending)
+    if (ending === 'displaced' && entry.isProtected) this.note('parked again after a reset')
+    else if (
+      ending === 'displaced' &&
+      account.group.members.isRolledBack(account.log[offset]!.region)
+    )
+      this.note('displaced after a rollback')
     if (entry.isReplayed && ending === 'handled') this.note('handled after a replay')
     if (ending === 'forwarded') this.owe(account.group.name, account.log[offset]!.value, 1)
     if (ending === 'parked' || ending === 'displaced') entry.state = ending
@@ -216,13 +223,27 @@ export class EndLedger {
     }
   }
 
-  #reset(account: EndAccount, offset: number): void {
-    const { name, asked } = account.group
+  /**
+   * Accounts for a dead letter that a reset has removed from the dead-letter queue. `offset` is that of its original
+   * record in `account`.
+   */
+  deadLetterReset(account: EndAccount, offset: number): void {
+    if (offset >= account.lowestResetOffset) this.note('dead letters repeated by a reset')
+    else if (!account.group.resetsMayDiscard) this.#object(account, offset, discardedByReset)
+  }
+
+  #reset(account: EndAccount, offset: number, keepsSetAside: boolean): void {
+    const { name, asked, resetsMayDiscard } = account.group
     if (!asked.has('group-reset'))
       this.violations.push(`${name} is reset although nobody asked for that`)
-    const { length } = account.neededBelow(offset)
+    const needed = account.neededBelow(offset)
+    const setAside = needed.filter((each) => account.at(each).state !== 'open')
+    if (keepsSetAside) this.note('parked or dead records kept by a reset', setAside.length)
+    else if (setAside.length > 0 && !resetsMayDiscard)
+      this.#object(account, setAside[0]!, discardedByReset)
+    const length = needed.length - (keepsSetAside ? setAside.length : 0)
     account.count('skipped', length)
-    account.restartAt(offset)
+    account.restartAt(offset, keepsSetAside)
     this.note('resets')
     this.note('skipped', length)
   }
@@ -249,6 +270,7 @@ export class EndLedger {
       entry.state = opens ? 'open' : 'ended'
       // Below feature level 6, filters and ttl still apply to a replayed record.
       entry.isReplayed = opens && account.counts !== undefined
+      entry.isProtected = false
       if (opens) account.replayed += 1
       else account.count('dropped', 1)
       this.note(opens ? 'parked records replayed' : 'dropped')
@@ -266,6 +288,8 @@ export class EndLedger {
     this.violations.push(`${account.nameOf(offset)} ${what}`)
   }
 }
+
+const discardedByReset = 'is discarded by a reset that does not deliver it again'
 
 /** The records of a fault plan cannot fill more pages of a cursor than this. */
 const pagesOfPlansMax = 100
@@ -297,9 +321,11 @@ function objectionTo(
 ): string | undefined {
   const { members, asked } = account.group
   const { region, storedMs, expiresMs } = account.log[offset]!
-  const { isReplayed, ackedIn } = account.at(offset)
+  const { isReplayed, isProtected, ackedIn } = account.at(offset)
   if (isReplayed && ['filtered', 'expired', 'displaced'].includes(ending))
     return 'although a replay has promised to deliver it'
+  if (isProtected && (ending === 'filtered' || ending === 'expired'))
+    return 'although it was parked or a dead letter until a reset'
   switch (ending) {
     case 'handled':
       return ackedIn.has(term) ? undefined : 'although no member has acknowledged it'
@@ -312,6 +338,7 @@ function objectionTo(
       return protector && `although a member wants it, which joined at ${protector.joinMs} ms`
     }
     case 'displaced':
+      if (isProtected && (expiresMs <= nowMs || members.someRejects(region))) return undefined
       return members.someAccepts(region) && members.someRejects(region)
         ? undefined
         : 'although the filters of the members agree about it'

@@ -102,6 +102,21 @@ export class GroupAccount {
     this.#rules = rules
   }
 
+  /**
+   * Takes over the dead letters of `earlier` that have not moved yet and lie below `offset`, where a reset has moved the
+   * group. This account must begin at the first of them. Its other records below `offset` count as settled.
+   */
+  keepDeadLetters(earlier: GroupAccount, offset: number): void {
+    for (let at = this.from; at < offset; at += 1) {
+      const { closed, attempts } = earlier.at(at)
+      const isKept = closed?.as === 'failed'
+      Object.assign(
+        this.at(at),
+        isKept ? { closed, attempts } : { closed: { as: 'settled', term: this.term } },
+      )
+    }
+  }
+
   get rules(): GroupRules {
     return this.#rules()
   }

@@ -114,7 +114,11 @@ export class GroupLedger {
     const account = all.at(-1)!
     if (change.kind === 'start' || change.kind === 'reset') {
       const rules = () => this.rules.get(change.groupId)!
-      const begun = new GroupAccount({ partition, term, offset: change.offset }, stored, rules)
+      const below = 'keepsSetAside' in change ? account.records(change.offset) : []
+      const firstKept = below.findIndex(({ closed }) => closed?.as === 'failed')
+      const offset = firstKept < 0 ? change.offset : account.from + firstKept
+      const begun = new GroupAccount({ partition, term, offset }, stored, rules)
+      begun.keepDeadLetters(account, change.offset)
       accounts.set(change.groupId, [...all, begun])
       if (all.length > 0) this.counts.resets += 1
     } else if (change.kind === 'progress') {

@@ -12,6 +12,11 @@ export interface MemberIncarnation {
    * each member's settings.
    */
   readonly joinedAtLevel: boolean
+  /**
+   * Whether all nodes had feature level 8 when the member joined. From that level on, the cluster protects the member's
+   * filter even if it is replaced after the member has left.
+   */
+  readonly isAlwaysProtected: boolean
   /** When the member's join was answered. This field and the following times are Infinity until their event occurs. */
   startedMs: number
   /** When every node had applied the member's join and had reached the latest feature level. */
@@ -25,9 +30,14 @@ export interface MemberIncarnation {
 export class MemberHistory {
   readonly incarnations: MemberIncarnation[] = []
 
-  join(version: Version, joinMs: number, joinedAtLevel: boolean): MemberIncarnation {
+  join(
+    version: Version,
+    joinMs: number,
+    joinedAtLevel: boolean,
+    isAlwaysProtected = false,
+  ): MemberIncarnation {
     const notYet = { startedMs: Infinity, knownMs: Infinity, leftMs: Infinity, removedMs: Infinity }
-    const incarnation = { version, joinMs, joinedAtLevel, ...notYet }
+    const incarnation = { version, joinMs, joinedAtLevel, isAlwaysProtected, ...notYet }
     this.incarnations.push(incarnation)
     return incarnation
   }
@@ -76,8 +86,18 @@ export class MemberHistory {
         incarnation.knownMs <= sinceMs &&
         incarnation.removedMs === Infinity &&
         this.#isRemembered(incarnation) &&
-        (incarnation.leftMs === Infinity || this.#wasDisplaced(incarnation)),
+        (incarnation.isAlwaysProtected || this.#overlapsSuccessor(incarnation)),
     )
+  }
+
+  /** Whether all members that accept `region` had left before their filter was replaced, as in a rolled back deploy. */
+  isRolledBack(region: string): boolean {
+    const accepting = this.incarnations.filter(({ version }) => accepts(version, region))
+    return accepting.length > 0 && !accepting.some((each) => this.#overlapsSuccessor(each))
+  }
+
+  #overlapsSuccessor(incarnation: MemberIncarnation): boolean {
+    return incarnation.leftMs === Infinity || this.#wasDisplaced(incarnation)
   }
 
   /**

@@ -27,6 +27,7 @@ import {
   headerNames,
   isLetterTopic,
   joinChunks,
+  letterTopicName,
   type SessionRequest,
 } from '@quorate/protocol'
 import type { PlannedGroup } from '../checkers/end-account.ts'
@@ -48,8 +49,9 @@ export interface CombinedSend {
 /** A record in a dead-letter queue, which stays there until it is replayed or discarded. */
 export interface WatchedDeadLetter {
   readonly groupId: number
-  /** The partition of the original record. */
+  /** The partition and the offset of the original record. */
   readonly partition: number
+  readonly offset: number
   isWaiting: boolean
 }
 
@@ -199,6 +201,16 @@ export class CombinedWitness {
       const group = this.#groupOf(change.groupId)
       if (group !== undefined) this.ledger.changed(log, group, change, commit)
       if (change.kind === 'replay' || change.kind === 'discard') this.#deadLettersTaken(log, change)
+      if (change.kind === 'reset' && group !== undefined) {
+        const kept = this.logOf(letterTopicName(group.name), 0)?.deadLetters.filter(
+          ({ isWaiting, groupId, partition, offset }) =>
+            isWaiting &&
+            groupId === change.groupId &&
+            partition === log.partition &&
+            offset < change.offset,
+        )
+        this.ledger.note('dead letters below a reset', kept?.length ?? 0)
+      }
     }
     if (changes.length > 0) log.cursorMs = entry.appendTimeMs - simulatedEpochMs
     if (logStart !== undefined) this.ledger.logStarted(log, logStart)
@@ -214,8 +226,8 @@ export class CombinedWitness {
     const forwarder = this.groups.find(({ name }) => forwardTopicOf(name) === log.topic)
     if (forwarder !== undefined) this.ledger.owe(forwarder.name, value, -1)
     if (!isLetterTopic(log.topic)) return
-    const { groupId, partition } = decodeLetterCopy(record)
-    log.deadLetters.push({ groupId, partition, isWaiting: true })
+    const { groupId, partition, record: original } = decodeLetterCopy(record)
+    log.deadLetters.push({ groupId, partition, offset: original.offset, isWaiting: true })
     this.ledger.owe(groupId, value, -1)
   }
 
@@ -227,7 +239,7 @@ export class CombinedWitness {
     for (const offset of offsetsOf(change.ranges)) {
       const deadLetter = log.deadLetters[offset]!
       deadLetter.isWaiting = false
-      if (change.kind !== 'discard' || change.reason === undefined) continue
+      if (change.kind !== 'discard') continue
       const home = [...this.logs.values()].find(({ topic, partition, accounts }) => {
         return (
           !isLetterTopic(topic) &&
@@ -235,7 +247,11 @@ export class CombinedWitness {
           accounts.has(deadLetter.groupId)
         )
       })
-      home?.accounts.get(deadLetter.groupId)?.count(change.reason, 1)
+      const account = home?.accounts.get(deadLetter.groupId)
+      // The operator of these plans never deletes dead letters, so only a reset discards them.
+      if (account !== undefined) this.ledger.deadLetterReset(account, deadLetter.offset)
+      if (change.reason === undefined) continue
+      account?.count(change.reason, 1)
       this.ledger.note(`dead letters ${change.reason}`)
     }
   }
