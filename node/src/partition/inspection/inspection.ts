@@ -8,7 +8,7 @@ import {
   replayPartition,
   type WalkedBatch,
 } from '@quorate/protocol'
-import { type Cursor, firstOpen, firstUnsettled, isParked, openBelow } from '../cursors/cursor.ts'
+import { type Cursor, firstOpen, firstUnsettled, isParked } from '../cursors/cursor.ts'
 import { endingAt } from '../cursors/endings.ts'
 import type { FlowFacts } from '../leases/flow.ts'
 import type { GroupContext } from '../leases/group-context.ts'
@@ -17,6 +17,8 @@ import { isFilterable, recordTest } from '../leases/header-filter.ts'
 import { type Run, sessionEnded } from '../leases/leases.ts'
 import { none } from '../leases/window.ts'
 import type { AttemptLog } from './attempt-log.ts'
+
+type Inspected = GroupContext & { readonly lag: number }
 
 export type InFlightHere = Pick<
   InFlightRecord,
@@ -32,12 +34,12 @@ export interface StateHere extends OwnState {
 }
 
 export class Inspection {
-  readonly #group: GroupContext
+  readonly #group: Inspected
   readonly #handOut: HandOut | undefined
   readonly #attempts: AttemptLog
 
   /** Use an inspection immediately and do not keep it, because its window may be discarded. */
-  constructor(group: GroupContext, handOut: HandOut | undefined, attempts: AttemptLog) {
+  constructor(group: Inspected, handOut: HandOut | undefined, attempts: AttemptLog) {
     this.#group = group
     this.#handOut = handOut
     this.#attempts = attempts
@@ -233,7 +235,7 @@ const [stuckMax, hotMax, crashedMax] = [3, 3, 3]
  * each key of the window once.
  */
 function obstaclesOf(
-  group: GroupContext,
+  group: Inspected,
   handOut: HandOut | undefined,
   attempts: AttemptLog,
   stuckMs: number,
@@ -328,7 +330,7 @@ function parkedHoldingOf({ cursor, endOffset }: GroupContext): number {
 }
 
 function keysOf(
-  { cursor, endOffset, group }: GroupContext,
+  { cursor, lag, group }: Inspected,
   { window, cuts, filler }: HandOut,
   stuck: ReadonlySet<number>,
 ): Pick<Obstacles, 'behindFailing' | 'behindStuck' | 'hot' | 'keys' | 'keyedRecords'> {
@@ -342,8 +344,7 @@ function keysOf(
     const unplaced =
       filler.skipped.countOf(window.hashOf(key)) +
       (cut === undefined ? 0 : Math.max(0, cut.count - cut.placed))
-    const records =
-      group.orderBy === 'partition' ? openBelow(cursor, endOffset) : window.countOf(key) + unplaced
+    const records = group.orderBy === 'partition' ? lag : window.countOf(key) + unplaced
     if (stuck.has(key)) behindStuck += records - 1
     else if (cursor.failures.at(offset) !== undefined) behindFailing += records - 1
     else if (group.orderBy === 'key') {
