@@ -80,6 +80,11 @@ test('a description shows the settings of members that disagree, and the filters
   )
 })
 
+test('a partition in which a Kafka group has not committed shows its lag', () => {
+  const partitions = [{ partition: 0, lag: 7 }]
+  expect(descriptionText({ ...billing, protocol: 'kafka', partitions }, 0)).toMatch(/^0 +- +7 /m)
+})
+
 test('a Kafka group is described without native settings, and its name cannot control the terminal', () => {
   const partitions = [{ partition: 0, lag: 0, member: 'one' }]
   const kafka = { group: 'a\u001b[2J', protocol: 'kafka', orderBy: 'partition', lag: 0 } as const

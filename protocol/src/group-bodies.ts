@@ -192,9 +192,9 @@ export const unhandledCounts = object<UnhandledCounts>(unhandledFields, 'Unhandl
 
 const positionFields = {
   partition: count,
-  /** Every record below this offset is settled. It is absent, and `lag` is 0, where a Kafka group has not committed. */
+  /** Every record below this offset is settled. It is absent where a Kafka group has not committed. */
   offset: optional(integer),
-  /** The number of records in the partition, if a Kafka group has not committed there. `lag` excludes them. */
+  /** The number of records that `lag` excludes because a Kafka group has neither committed here nor begun to fetch them. */
   recordsWithoutCommit: optional(count),
   deadLetters: optional(integer),
   parked: optional(integer),

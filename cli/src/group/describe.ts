@@ -264,7 +264,8 @@ function knowsMembers({ members, lag }: GroupSummary): boolean {
 
 function kafkaPartitionRow(state: GroupPartition, nowMs: number): OutputRow {
   const hasNoCommit = state.offset === undefined && state.lag !== undefined
-  return { ...lagRow(state, nowMs), ...(hasNoCommit && { offset: '-', lag: '-', lagBytes: '-' }) }
+  const noLag = state.lag === 0 && { lag: '-', lagBytes: '-' }
+  return { ...lagRow(state, nowMs), ...(hasNoCommit && { offset: '-', ...noLag }) }
 }
 
 function lagRow(state: GroupPartition, nowMs: number): OutputRow {
