@@ -245,8 +245,9 @@ export function stuckHandler(facts: GroupFacts): Finding | undefined {
   if (running?.step?.startsWith(refusedSendsStep)) {
     return finding('stuck-handler', {
       cause: `the handler of ${ids[0]} is ${running.step}${behind(sums.behindStuck)}`,
-      advice: 'remove the cause that the error names; the member then continues by itself',
-      look: command('group stacks', group.name),
+      advice:
+        'remove the cause that the error names, and the member continues by itself. If the message is at fault, park it',
+      run: [park(facts, { ids })],
     })
   }
   if (member?.load?.iterator === 'asking') return neverAcknowledged(facts, ids[0]!, oldest.forMs)

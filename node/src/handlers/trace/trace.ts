@@ -141,7 +141,8 @@ function* storedHere(context: Context, place: RecordPlace): Task<StoredHere | nu
   if (offset < readableFrom || offset >= nextOffset) {
     const range =
       nextOffset > readableFrom ? `offsets ${readableFrom} to ${nextOffset - 1}` : 'no records'
-    const detail = `${offset}; partition ${partition} holds ${range}${offset < readableFrom ? endsText(context, place) : ''}`
+    const ends = offset < readableFrom ? yield* endsText(context, place) : ''
+    const detail = `${offset}; partition ${partition} holds ${range}${ends}`
     throw new QuorateError('QUORATE_OFFSET_OUT_OF_RANGE', detail)
   }
   const batch = yield* batchAt(new LogBrowser(leadership), offset)
@@ -175,16 +176,27 @@ function groupsOf(context: Context, { topicId, groupIds }: RecordPlace): GroupRe
 const namedGroupsMax = 10
 
 /** Returns text for an error message about a record that retention has deleted: its final state in each group. */
-function endsText(context: Context, place: RecordPlace): string {
+function* endsText(context: Context, place: RecordPlace): Task<string> {
   const { partition, offset } = place
   const groups = groupsOf(context, place)
-  const ends = groups.slice(0, namedGroupsMax).map(({ id, name }) => {
+  const named = groups.slice(0, namedGroupsMax).map((group) => {
     const inspection = context.groups
-      .ledOf(id)
+      .ledOf(group.id)
       .find((each) => each.partition === partition)
       ?.inspect()
-    const state = inspection?.cursor.endings && inspection.endOf(offset).state
-    return `; group ${name}: ${state === undefined || state === 'unknown' ? 'no longer known' : state}`
+    return { group, end: inspection?.cursor.endings && inspection.endOf(offset) }
+  })
+  // A dead letter outlives its original, and only its queue knows whether it has since been replayed or discarded.
+  const groupIds = named.flatMap(({ group, end }) => (end?.moved === undefined ? [] : group.id))
+  const wanted = { ...place, groupIds, storedTerm: 0, producerId: -1 }
+  const answers =
+    groupIds.length === 0 ? [] : (yield* callAll(context, memoryMethod, wanted)).answers
+  const ends = named.map(({ group, end }) => {
+    const memories = answers
+      .flatMap(({ groups }) => groups)
+      .filter(({ groupId }) => groupId === group.id)
+    const state = groupTrace(context, group, '', end, memories).state ?? end?.state
+    return `; group ${group.name}: ${state === undefined || state === 'unknown' ? 'no longer known' : state}`
   })
   const more = groups.length > namedGroupsMax ? '; further groups are not shown' : ''
   return `, and retention has deleted this record${ends.join('')}${more}`

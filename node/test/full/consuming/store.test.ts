@@ -427,6 +427,14 @@ const endings: Record<string, (shop: Shop) => Promise<unknown>> = {
     await crashAfterCommit(shop, oneAttempt)
     await shop.admin.deleteDeadLetters('g', {})
   },
+  'is deleted as a dead letter that has outlived its original': async (shop) => {
+    await crashAfterCommit(shop, oneAttempt)
+    await shop.admin.alterTopic(jobs, { retention: '2s', force: true })
+    await shop.cluster.advance('30s')
+    const trace = () => shop.admin.trace(jobs, { partition: 0, offset: 0 })
+    await expect(trace()).rejects.toThrow('retention has deleted this record; group g: dead-letter')
+    await shop.admin.deleteDeadLetters('g', {})
+  },
   'is deleted by retention': async (shop) => {
     await crashAfterCommit(shop)
     await shop.admin.alterTopic(jobs, { retention: '2s', unsettled: 'expire', force: true })
