@@ -4,6 +4,7 @@ import { inFile, type Mutant } from './mutant.ts'
 const inPlan = inFile('node/src/partition/compaction/pass-plan.ts')
 const inPass = inFile('node/src/partition/compaction/pass.ts')
 const inKept = inFile('node/src/partition/parts/kept.ts')
+const inReads = inFile('node/src/partition/leader/log-reads.ts')
 const inReplay = inFile('backup/src/replay/replay.ts')
 
 const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
@@ -26,6 +27,12 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
       ),
     ],
     says: /a tombstone in its first pass/,
+  },
+  {
+    name: 'group-skips-survivors',
+    harm: 'a new group takes all survivors after the first range for removed, and loads an incomplete table',
+    patches: [inReads('const to = Math.min(end, range.nextOffset)', 'const to = end')],
+    says: /has loaded the table without the record/,
   },
   {
     name: 'salvage-lacks-kept-range',

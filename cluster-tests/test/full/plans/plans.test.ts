@@ -174,6 +174,7 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
     'compaction plans with passes under faults': (2 * runs) / 3,
     'compaction replaced records': 50 * runs,
     'compaction skips of removed records': 20 * runs,
+    'compaction tables loaded by new groups': 0,
     ...atLeastOnce('compaction', [
       ...['keeps that rewrite', 'expired tombstones', 'deletions of survivors', 'alterations'],
       ...['groups that got every record', 'restores with survivors', 'passes across a gap'],
