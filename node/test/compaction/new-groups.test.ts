@@ -132,6 +132,22 @@ test('a survivor can be parked by its time, replayed, and moved to the dead-lett
   expect(copy).toMatchObject({ key: 'b' })
 })
 
+// Guarantee 57.
+test('a reset keeps a dead letter whose record compaction has removed', () => {
+  const rig = new LoadingRig()
+  const member = rig.join({ from: 'latest' })
+  const { offset } = rig.send(['hot0'])
+  member.settle(member.take(), { kind: 'terminal' })
+  for (let round = 0; round < 3; round += 1) {
+    rig.churn(10)
+    member.renew()
+    member.drain()
+  }
+  const { kept } = rig.onTopic('group-reset', { to: 'earliest' })
+  expect(offsetsOf(member.drain())).not.toContain(offset)
+  expect([kept.deadLetters, rig.state.deadLetters]).toEqual([1, 1])
+})
+
 test('a tombstone does not expire while a group is reading the survivors', () => {
   const rig = new LoadingRig({ segmentMs: 1000, deleteRetentionMs: 60_000 })
   const { offset } = rig.send('a')

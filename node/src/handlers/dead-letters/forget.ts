@@ -24,7 +24,10 @@ export type ReportedReset = Omit<PartitionReset, 'setAside'> & Partial<Partition
 
 const forgetSchema = s.inline({
   ...indexRequestFields,
-  /** The offset to which the group was reset in each partition, in the same order as `given`. */
+  /**
+   * The offset from which the group receives every record again in each partition, in the same order as `given`. That is
+   * the target of the reset, or the end of the compacted records if the target is among them.
+   */
   targets: s.list(s.integer),
   from: s.integer,
   dryRun: s.flag,
@@ -116,13 +119,16 @@ export function* forgetDeadLetters(
   { dryRun, keepsSetAside, readMs }: ForgetOptions,
 ): Task<GroupReset> {
   const given = resets.map(({ partition, moved = 0 }): Given => [id, partition, moved])
-  const partitions = resets.map(({ moved: _moved, setAside: _setAside, ...reset }) => reset)
+  const partitions = resets.map(
+    ({ moved: _moved, setAside: _setAside, compactedBelow: _compactedBelow, ...reset }) => reset,
+  )
   const kept = { deadLetters: 0, parked: 0 }
   for (const { setAside } of resets) {
     kept.deadLetters += setAside?.deadLetters ?? 0
     kept.parked += setAside?.parked ?? 0
   }
-  const wanted = { group, given, targets: resets.map(({ to }) => to), dryRun }
+  const targets = resets.map(({ to, compactedBelow }) => compactedBelow ?? to)
+  const wanted = { group, given, targets, dryRun }
   const reading = yield* deadlineIn(readMs)
   function* step(from: number): Task<Forgotten> {
     const deadline = yield* deadlineIn(limits.groupStartWaitMs)

@@ -60,6 +60,8 @@ const resultSchema = s.anyOf(
     repeated: s.integer,
     skipped: s.integer,
     moved: s.optional(s.integer),
+    /** It needs feature level 8. */
+    compactedBelow: s.optional(s.integer),
     /** It is present only if the request has set `keepsSetAside`. Otherwise `skipped` includes these records. */
     setAside: s.optional(s.inline({ deadLetters: s.integer, parked: s.integer })),
     usesStore: s.optional(s.flag),

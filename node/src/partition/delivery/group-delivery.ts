@@ -536,7 +536,10 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   }
 
   #withMoved(reset: PartitionReset): CallResult<PartitionReset> {
-    return { value: this.moved === 0 ? reset : { ...reset, moved: this.moved } }
+    if (this.moved === 0) return { value: reset }
+    const compactedBelow = this.#led.leadership.machine.logStart.offset
+    const compacted = this.#led.maySeekSurvivors && reset.to < compactedBelow && { compactedBelow }
+    return { value: { ...reset, moved: this.moved, ...compacted } }
   }
 
   deadLetters(): readonly FailedRecord[] {

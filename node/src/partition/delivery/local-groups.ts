@@ -121,6 +121,11 @@ export interface PartitionReset {
   readonly setAside: { readonly deadLetters: number; readonly parked: number }
   /** The number of dead letters that had already moved to `$dlq.<group>`. `setAside` does not include them. */
   readonly moved?: number
+  /**
+   * The log start, if it is above `to` and dead letters have moved. Compaction may have removed the record of a dead letter
+   * below it, and the group would not receive that record again.
+   */
+  readonly compactedBelow?: number
 }
 
 export interface FailedRecord {
