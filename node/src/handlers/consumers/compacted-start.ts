@@ -1,5 +1,5 @@
 // Refuses a new native group that wants to start among compacted records, as long as the cluster is below feature level 8.
-// A leader of an earlier version reads only a partition's original entries for such a group, and would skip the survivors.
+// A leader of an earlier version reads only a partition's original entries for such a group, and could not deliver the survivors.
 
 import { type GroupStart, QuorateError } from '@quorate/protocol'
 import { s, type ValueOf } from '@quorate/protocol/private'
@@ -52,8 +52,9 @@ function* startsAmongCopies(leadership: LeaderContext, start: Start): Task<boole
 
 /**
  * Throws QUORATE_OFFSET_OUT_OF_RANGE if the group would miss records of one of these topics. A partition whose leader does
- * not answer is not checked. If the group misses records there, its leader counts them as lost. A search by
- * timestamp reads the log and can fail, so such a start fails unless every node that is up has answered.
+ * not answer is not checked. If the start lies among its survivors, a leader of an earlier version counts them as lost.
+ * A leader of this version starts the group there, and the group then waits whenever an earlier version leads. A search
+ * by timestamp reads the log and can fail, so such a start fails unless every node that is up has answered.
  */
 export function* checkStart(
   context: Context,

@@ -83,9 +83,9 @@ export interface LedGroup {
   describe(done: (state: GroupPartition) => void): void
   /**
    * Moves the group to `to`. This ends all leases, and forgets failed attempts. `way` says what becomes of the parked
-   * records, and of the dead letters that are not in `$dlq.<group>` yet. `done` is called after the commit, or with QUORATE_OFFSET_OUT_OF_RANGE,
-   * QUORATE_NOT_LEADER, QUORATE_UNKNOWN_OUTCOME or a read error. With `keepsMarks`, consumers' stores still recognise
-   * the repeated records.
+   * records, and of the dead letters that are not in `$dlq.<group>` yet. `done` is called after the commit, or with
+   * QUORATE_OFFSET_OUT_OF_RANGE, QUORATE_NOT_LEADER, QUORATE_UNKNOWN_OUTCOME or a read error. With `keepsMarks`,
+   * consumers' stores still recognise the repeated records.
    */
   reset(
     to: ResetTarget,
