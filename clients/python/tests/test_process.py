@@ -91,6 +91,32 @@ client.send(topic, 24)
     assert sorted(stored(topic)) == list(range(25))
 
 
+def test_child_can_send_after_a_fork_while_the_systems_authorities_are_loaded(topic, tmp_path):
+    program = """
+import json, os, ssl, sys, threading, quorate
+login = json.load(open(os.environ["QUORATE_CREDENTIALS"]))
+authority, parent, create = login.pop("ca"), os.getpid(), ssl.create_default_context
+with open(sys.argv[2], "w") as file:
+    json.dump(login, file)
+def load():
+    if os.getpid() == parent:
+        loading.set()
+        forked.wait()
+    return create(cadata=authority)
+ssl.create_default_context, loading, forked = load, threading.Event(), threading.Event()
+client = quorate.Client(credentials=sys.argv[2])
+threading.Thread(target=client.send, args=[sys.argv[1], 1]).start()
+loading.wait()
+if os.fork() == 0:
+    client.send(sys.argv[1], 2)
+    os._exit(0)
+forked.set()
+assert os.wait()[1] == 0
+"""
+    output_of(program, topic, str(tmp_path / "login.json"))
+    assert sorted(stored(topic)) == [1, 2]
+
+
 def test_client_can_be_passed_to_another_process(client, topic):
     client.send(topic, 1, key="k")
     pickle.loads(pickle.dumps(client)).send(topic, 2, key="k")
