@@ -78,6 +78,39 @@ def test_group_that_was_deleted_during_an_outage_gets_its_settings_again(proxy, 
     assert admin("GET", f"/groups/{topic}")["topics"][0]["retry"]["attempts"] == 2
 
 
+def test_topic_that_is_created_again_during_a_handler_keeps_the_settings(client, topic, monkeypatch):
+    monkeypatch.setattr("quorate._worker.PAUSE_SECONDS", 0.001)
+    seen = []
+
+    def handle(message):
+        if message.value == 1:
+            admin("DELETE", f"/topics/{topic}")
+            admin("PUT", f"/topics/{topic}", {"partitions": 1})
+            admin("POST", f"/topics/{topic}/records", {"valueJson": 2})
+        seen.append(message.value)
+
+    client.send(topic, 1)
+    with working(client, topic, handle, concurrency=1, settings=TWO_ATTEMPTS):
+        until(lambda: 2 in seen)
+    assert admin("GET", f"/groups/{topic}")["topics"][0]["retry"]["attempts"] == 2
+
+
+def test_busy_worker_does_not_keep_waiting_for_the_metadata_log(proxy, topic, monkeypatch):
+    monkeypatch.setattr("quorate._worker.PAUSE_SECONDS", 0.001)
+    monkeypatch.setattr("quorate._worker.NO_METADATA_SECONDS", 10 * WAIT_SECONDS)
+    seen, joins = [], []
+
+    def handle(message):
+        proxy.rules[f"/topics/{topic}"] = lambda ask: joins.append(1) or refusal(503, "QUORATE_NO_LEADER")(ask)
+        seen.append(message.value)
+        time.sleep(0.01)
+
+    admin("POST", f"/topics/{topic}/records/batch", {"records": [{"key": "k", "valueJson": at} for at in range(4)]})
+    with Client(proxy.url) as client, working(client, topic, handle, concurrency=1, settings=TWO_ATTEMPTS):
+        until(lambda: len(seen) == 4)
+    assert len(joins) == 1
+
+
 def test_worker_goes_on_without_its_lease_keeper(client, topic, caplog):
     seen, others = [], set(children(os.getpid()))
     with working(client, topic, seen.append):

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import math
 import os
 import socket
 import threading
@@ -29,6 +30,10 @@ UNCONFIRMED_MAX = 500
 TICK_SECONDS = 0.1
 # A worker reports that it could not run for this long.
 STALL_SECONDS = 10.0
+# A worker that has not polled for this long joins again, because its topic may have been deleted and created again.
+PAUSE_SECONDS = 1.0
+# Joining waits for the metadata log. After that has failed, pauses cause no join for this long.
+NO_METADATA_SECONDS = 60.0
 KEEP_SETTINGS = {"keepSettings": True}
 
 current_worker: ContextVar["Worker | None"] = ContextVar("quorate.worker", default=None)
@@ -70,8 +75,9 @@ class Worker:
         self._member = text("member", options.get("member") or f"{socket.gethostname()[:100]}:{os.getpid()}")
         self._keeper = Keeper(nodes, self._timeout)
         self._order: str | None = None
-        self._was_away = False
-        """True after an outage or a stall, during which the group had no member and may have been deleted."""
+        self._rejoin_at = math.inf
+        """A poll that starts after this time must be preceded by a join, because the group may have been deleted."""
+        self._no_metadata_until = -math.inf
         self._ready: deque[Delivery] = deque()
         """The deliveries that wait for nothing but a free runner."""
         self._waiting: dict[object, list[Delivery]] = {}
@@ -99,7 +105,7 @@ class Worker:
                     await self._receive()
                 except QuorateError as error:
                     if error.retriable and self._nodes.was_reached:
-                        self._was_away = True
+                        self._rejoin_at = -math.inf
                         log.warning("could not receive messages, and will try again: %s", error)
                         await self._nodes.transport.sleep(0.5)
                     else:
@@ -137,7 +143,6 @@ class Worker:
         before = monotonic()
         while self.is_running:
             if (now := monotonic()) - before >= STALL_SECONDS:
-                self._was_away = True
                 self._keeper.report_stall(now - before)
             before = now
             self._leases.extend_due()
@@ -169,11 +174,12 @@ class Worker:
     async def _receive(self) -> None:
         if self._order is None:
             self._order = (await self._nodes.call(f"PUT {self._path}", self._settings))["topics"][0]["orderBy"]
-        elif self._was_away and self._settings != KEEP_SETTINGS:
-            await self._rejoin()
+            self._rejoin_at = math.inf
         # While many messages wait for a handler, a request would return only a small batch.
         await self._until(lambda: self._room() > max(0, self._unhandled - self._concurrency) * 4)
-        if self._should_stop():
+        if self._settings != KEEP_SETTINGS and monotonic() >= self._rejoin_at and not self._should_stop():
+            await self._rejoin()
+        if self._should_stop() or self._room() <= 0:
             return
         wanted, poll_end = (
             {"max": self._room(), "waitMs": POLL_MS, "member": self._member},
@@ -182,6 +188,7 @@ class Worker:
         reply = await self._nodes.call(f"POST {self._path}/receive", wanted)
         # If the process was stalled, the reply has waited since the end of the poll at least.
         at = min(monotonic(), poll_end)
+        self._rejoin_at = max(at + PAUSE_SECONDS, self._no_metadata_until)
         leases = [Lease(fields["lease"], fields["id"], at, at, at) for fields in reply["messages"]]
         self._leases.held.update(leases)
         if leases:
@@ -201,7 +208,7 @@ class Worker:
             # Joining needs the metadata log, but receiving does not, so the worker need not wait for it.
             if not error.retriable or error.code == "QUORATE_CONNECTION_FAILED":
                 raise
-        self._was_away = False
+            self._no_metadata_until = monotonic() + NO_METADATA_SECONDS
 
     def _accept(self, lease: Lease, fields: Mapping[str, Any]) -> None:
         # The cluster leases one message of a key at a time, but the handler of a lost lease may still be running.
