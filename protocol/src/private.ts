@@ -326,11 +326,10 @@ export {
   storedNameOf,
 } from './record-codec.ts'
 export { RecordIndex, skipToHeaders } from './record-index.ts'
-export { zstdFrames } from './zstd-frames.ts'
-export { type StoredForm, storedForm } from './stored-form.ts'
 export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'
 export { encodeSettleRanges } from './settle-codec.ts'
 export { type CommandFlags, commandWords, shellLine, shellWord } from './shell.ts'
+export { type StoredForm, storedForm } from './stored-form.ts'
 export { deletesData, isIgnoredOption, topicOptionText, withoutDataLoss } from './topic-options.ts'
 export {
   counted,
@@ -343,3 +342,4 @@ export {
   type Units,
 } from './units.ts'
 export { utf8ByteLength, writeUtf8 } from './utf8.ts'
+export { zstdFrames } from './zstd-frames.ts'

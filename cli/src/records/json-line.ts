@@ -11,7 +11,7 @@ import {
   QuorateError,
   type RecordHeader,
 } from '@quorate/protocol'
-import { separateHeaders, type StoredForm, storedForm } from '@quorate/protocol/private'
+import { type StoredForm, separateHeaders, storedForm } from '@quorate/protocol/private'
 import { timeOfText } from '../common/arguments.ts'
 import {
   checkedHeaders,

@@ -74,11 +74,11 @@ import { type ListDelayedOptions, listDelayed } from './delayed.ts'
 import {
   byName,
   checkKeepsMarks,
-  warnOfRepeatedWork,
   describeGroup,
   describeMembers,
   type ResetGroupOptions,
   resetRequest,
+  warnOfRepeatedWork,
   worstFirst,
 } from './groups.ts'
 import {

@@ -33,7 +33,10 @@ describe('adding a node', () => {
     expect(cluster.machine.desiredOf(metadataShard)!.learners).toEqual([
       { nodeId: 'n9', replicaId: 1004, sinceIndex: added.index },
     ])
-    expect(cluster.machine.nodeById('n9')).toMatchObject({ leaving: false, address: '127.0.0.1:4230' })
+    expect(cluster.machine.nodeById('n9')).toMatchObject({
+      leaving: false,
+      address: '127.0.0.1:4230',
+    })
     cluster.create('bills', 8, 1)
     expect(cluster.machine.assignmentsOf('n9').length).toBeGreaterThan(1)
   })

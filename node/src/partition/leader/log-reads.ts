@@ -17,7 +17,7 @@ import {
 import { gapText, type OffsetGap } from '@quorate/protocol/private'
 import type { CallResult } from '../../api/request.ts'
 import type { RaftHost } from '../../replication/raft-host.ts'
-import { sectionsOf, type StoredBatch } from '../../storage/log/compound-entry.ts'
+import { type StoredBatch, sectionsOf } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { ReadLimit } from '../../storage/log/log-view.ts'
 import { RepairableDamage } from '../../storage/shard-log/read-damage.ts'
