@@ -74,7 +74,7 @@ test.each(['none', 'key', 'partition'] as const)(
     expect(oldestTimestampMs).toBe(rig.afterMs[0]! - 1)
     const taken = member.drain()
     expect(coldOf(taken)).toEqual(cold)
-    expect(taken).toHaveLength(lag)
+    expect(taken.length).toBe(lag)
     expect(lag).toBeLessThan(100)
     expectLoaded(rig, taken)
   },

@@ -265,7 +265,7 @@ describe('Fetch', () => {
       topic: '',
       group: '',
       caller: new ConnectedCaller('kafka', 1, 'test'),
-      body: { partitions, maxBytes: 1, waitMs: 0, allocate },
+      body: { clientId: 'test', partitions, maxBytes: 1, waitMs: 0, allocate },
       isForwarded: false,
       deadlineMs: undefined,
       hasShortTimeout: false,

@@ -15,7 +15,11 @@ function cacheOver(floor: () => number): (...offsets: number[]) => number[] {
     reads.push(offset)
     done(undefined, start, [entries[offset]!])
   }
-  const leader = { host: { log: { read } }, decoder: { atOnce: () => undefined } }
+  const leader = {
+    host: { log: { read } },
+    machine: { logStart: { offset: 0 } },
+    decoder: { atOnce: () => undefined },
+  }
   const budget = new BatchBudget({ batchBytes: 0 })
   const batches = new PartitionBatches(leader as unknown as LeaderContext, budget, () => {}, floor)
   return (...offsets) => {
@@ -56,7 +60,7 @@ test.each([
     }
     const leader = {
       host: { log: { read } },
-      machine: { nextOffset: 2 },
+      machine: { logStart: { offset: 0 }, nextOffset: 2 },
       decoder: { atOnce: () => undefined },
     } as unknown as LeaderContext
     const batches = new PartitionBatches(
