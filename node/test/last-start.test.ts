@@ -67,6 +67,18 @@ test('a remembered address that cannot be used is reported, and is kept for a la
   expect(await start()).toMatchObject({ listen: { port }, advertised: 'proxy:1' })
 })
 
+test('a remembered address is not recalled if this start gives its port to another option', async () => {
+  await start({ listen, http })
+  const ignored = (option: string) => ({ event: 'node.address-ignored', option })
+  const withKafka = await start({ kafkaListen: listen, http: 'off' })
+  expect(withKafka).toMatchObject({ advertised: planned, events: [ignored('--listen')] })
+  await start({ listen, http })
+  expect(await start({ http: listen })).toMatchObject({ events: [ignored('--listen')] })
+  await start({ listen, http })
+  const moved = await start({ listen: http })
+  expect(moved).toMatchObject({ http: { port: 8222 }, events: [ignored('--http')] })
+})
+
 test('an address beyond loopback is not recalled without --insecure or a certificate', async () => {
   await start({ listen: '0.0.0.0:1', advertise: 'host:1', http: '0.0.0.0:2', insecure: true })
   const ignored = { reason: 'it needs a certificate or --insecure' }

@@ -273,9 +273,8 @@ function checkKafkaAddresses({ kafkaListen: listen, kafkaAdvertise }: ServerConf
 
 /** Refuses a Kafka port that is also the node's NATS or HTTP port. The later bind error would blame another process. */
 function checkKafkaPort({ kafkaListen }: ServerConfig, door: string, other: HostAndPort): void {
-  if (kafkaListen?.port !== other.port || other.port === 0) return
+  if (kafkaListen === undefined || !sharePort(kafkaListen, other)) return
   const { host, port } = kafkaListen
-  if (host !== other.host && !isWildcard(host) && !isWildcard(other.host)) return
   throw new QuorateError(
     'QUORATE_INVALID_ARGUMENT',
     `--kafka-listen ${formatAddress(host, port)} is this node's ${door} port; give Kafka clients a port of their own`,
@@ -291,6 +290,12 @@ function refuseListenerName(given: unknown): unknown {
 function fabricUrls(given: unknown): readonly string[] {
   parseFabricUrls(repeated(given))
   return repeated(given)
+}
+
+/** Returns true if a node cannot listen on both addresses at once. */
+export function sharePort(one: HostAndPort, other: HostAndPort): boolean {
+  if (one.port !== other.port || one.port === 0) return false
+  return one.host === other.host || isWildcard(one.host) || isWildcard(other.host)
 }
 
 export function isWildcard(host: string): boolean {

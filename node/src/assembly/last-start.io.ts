@@ -14,7 +14,7 @@ import {
 } from '../storage/folder/checked-text.ts'
 import { certificatePath, formatVersion } from '../storage/folder/layout.ts'
 import { formatAddress, type HostAndPort, isLoopback, parseAddress } from '../text/address.ts'
-import { isWildcard, noZone, type ServerConfig } from './config.ts'
+import { isWildcard, noZone, type ServerConfig, sharePort } from './config.ts'
 
 const magic = 'quorate-last-start'
 const text = s.optionalOrUndefined(s.text)
@@ -49,18 +49,26 @@ export async function recallLastStart(
   const last = stored ?? { ports: [] }
   const next = nextStart(given, last)
   const hasCertificate = given.tlsCert !== undefined || disk.existsSync(certificatePath(given.data))
-  const usable = async (option: string, address: string | undefined) => {
+  const usable = async (
+    option: string,
+    address: string | undefined,
+    other: HostAndPort | undefined,
+  ) => {
     if (address === undefined) return undefined
     const bind = parseAddress(address)
     const isAllowed = given.insecure || hasCertificate || isLoopback(bind.host)
-    const reason = isAllowed ? await bindFailure(bind) : 'it needs a certificate or --insecure'
+    const reason = isAllowed
+      ? await bindFailure(bind, [other, given.kafkaListen])
+      : 'it needs a certificate or --insecure'
     if (reason === undefined) return bind
     log.warn('node.address-ignored', { option, address, reason })
     return undefined
   }
   const recallsListen = given.listen === undefined && given.fabric === undefined
-  const listen = recallsListen ? await usable('--listen', next.listen) : given.listen
-  const http = given.isHttpGiven ? undefined : await usable('--http', next.http)
+  const http = given.isHttpGiven ? undefined : await usable('--http', next.http, given.listen)
+  const listen = recallsListen
+    ? await usable('--listen', next.listen, http ?? given.http)
+    : given.listen
   // Without a port, the address of `--listen` is still the name under which the other nodes look for this one.
   const name = given.fabric !== undefined && listen === undefined ? next.listen : undefined
   const isListenIgnored = recallsListen && listen === undefined && next.listen !== undefined
@@ -111,8 +119,13 @@ function lasting(address: HostAndPort | undefined): string | undefined {
   return address?.port ? formatAddress(address.host, address.port) : undefined
 }
 
-/** Returns why this machine cannot listen on the address, or undefined if it can. */
-function bindFailure(address: HostAndPort): Promise<string | undefined> {
+/** Returns why the node cannot listen on the address in addition to its `others`, or undefined if it can. */
+async function bindFailure(
+  address: HostAndPort,
+  others: readonly (HostAndPort | undefined)[],
+): Promise<string | undefined> {
+  if (others.some((other) => other !== undefined && sharePort(other, address)))
+    return 'another option of this start uses its port'
   return new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy())
     server.once('error', (error) => resolve(error.message))
