@@ -3,7 +3,7 @@
 // It starts with `~` if it follows from the number of zones or replicas, so that `--check` does not fail for ever in a
 // cluster that has two zones on purpose. In a cluster without zones, the lines are about machines instead.
 import type { ClusterStatus } from '@quorate/client'
-import { zonesLevel } from '@quorate/node/limits/level'
+import { sizeLevel, zonesLevel } from '@quorate/node/limits/level'
 import { counted } from '@quorate/node/text/units'
 import { printable } from './text.ts'
 
@@ -26,6 +26,8 @@ export function zoneLines(status: ClusterStatus): string[] {
   const domain = hasZones ? 'zone' : 'machine'
   if (hasZones && level < zonesLevel)
     return [`~ zones take effect when the cluster reaches feature level ${zonesLevel}`]
+  // A metadata leader of an earlier version ignores machines, so no remedy is sure to work during an upgrade.
+  if (!hasZones && level < sizeLevel) return []
   // A node that is down may be a new one, which reports its zone when it first starts.
   const lacking = nodes
     .filter(({ node, up, zone }) => up && !zone && !leaving.some((each) => each.node === node))

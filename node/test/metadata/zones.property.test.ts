@@ -3,6 +3,7 @@ import { zoneLines } from '@quorate/cli/common/zone-lines'
 import type { ClusterStatus } from '@quorate/protocol'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { sizeLevel } from '../../src/limits/level.ts'
 import { limits } from '../../src/limits/limits.ts'
 import { stayingNodes } from '../../src/metadata/execute-nodes.ts'
 import { commandFor } from '../../src/metadata/metadata-request.ts'
@@ -319,10 +320,10 @@ describe('in a cluster without zones', () => {
 
   test('a majority on one machine is reported, and the planner and a rebalance remove it', () => {
     const cluster = onMachines([1, 1, 1, 1, 2, 3])
-    const status = () => {
+    const status = (level: number = sizeLevel) => {
       const risks = zoneRisks(cluster.machine.state)
       const nodes = cluster.staying.map((node) => ({ node, up: true }))
-      return { nodes, leaving: [], zoneRisks: risks } as unknown as ClusterStatus
+      return { level, nodes, leaving: [], zoneRisks: risks } as unknown as ClusterStatus
     }
     cluster.create('orders', 1, 3)
     cluster.move('orders', 0, ['n1', 'n2', 'n5'])
@@ -331,6 +332,8 @@ describe('in a cluster without zones', () => {
     expect(zoneLines(status())).toEqual([
       '! 1 shard would not survive the loss of a machine: orders/0 (machine host1); run quorate cluster rebalance while all nodes are up',
     ])
+    // The check must not fail in the middle of an upgrade, when a rebalance may be unable to help.
+    expect(zoneLines(status(sizeLevel - 1))).toEqual([])
     cluster.rebalance()
     expect(zoneLines(status())).toEqual([])
   })
