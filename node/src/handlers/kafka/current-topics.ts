@@ -7,7 +7,12 @@ import type { Task } from '../../api/task.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import type { TopicMetadata } from '../../metadata/state.ts'
 import type { Needs } from '../common/context.ts'
-import { isDeleted, synchronize, trySynchronize } from '../common/metadata.ts'
+import {
+  isDeleted,
+  reachesMetadataQuorum,
+  synchronize,
+  trySynchronize,
+} from '../common/metadata.ts'
 import { callAll } from '../common/peer-calls.ts'
 
 type Context = Needs<'cluster' | 'host' | 'metadata' | 'metadataLog' | 'peers'>
@@ -36,7 +41,8 @@ export const deletedTopicsMethod: PeerMethod<
 export function* confirmTopics(context: Context, topics: readonly TopicMetadata[]): Task {
   const { cluster, host } = context
   const leader = cluster.metadataLeader().node
-  if (leader !== undefined && cluster.isUp(leader)) {
+  // A learner goes on naming a leader that has lost its quorum, and every commit would wait for that one.
+  if (leader !== undefined && cluster.isUp(leader) && reachesMetadataQuorum(context)) {
     const read = yield* trySynchronize(context, host.monotonicMs() + leaderWaitMs)
     if ('value' in read) return
   }

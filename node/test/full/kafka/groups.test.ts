@@ -595,3 +595,24 @@ describe('on three nodes', () => {
     expect([consumer.heartbeat(), consumer.offsets()]).toEqual([0, ['orders 1']])
   })
 })
+
+test("a member's commit does not wait for a metadata leader that has lost its quorum", () => {
+  const scene = new Scene(4)
+  scene.coordinator()
+  const { metadataLeader } = scene.owner.call('status')
+  // A learner holds no elections, so it goes on naming the old leader.
+  const [learner, lost] = ['n4', ['n1', 'n2', 'n3'].filter((name) => name !== metadataLeader)]
+  scene.create('near', { partitions: 1, replicas: 1 })
+  scene.owner.call('move.near', { partition: 0, replicas: [learner] })
+  scene.owner.call('move.$kafka', { partition: 0, replicas: [learner, metadataLeader, lost[0]] })
+  scene.cluster.pass(15_000)
+  for (let left = 30; left > 0 && scene.coordinator() !== learner; left -= 1)
+    scene.cluster.pass(2000)
+  const member = scene.consumer('g', learner).enter()
+  expect(member.commit(1, ['near'])).toEqual([0])
+  for (const name of lost) scene.cluster.crash(name)
+  scene.cluster.pass(5000)
+  const commit = member.askCommit(2, ['near'])
+  scene.cluster.pass(100)
+  expect(commit.response && codesOf(commit.response)).toEqual([0])
+})
