@@ -138,6 +138,8 @@ export class OffsetMirror {
   #refreshed: { readonly coordinator: CoordinatorService; readonly atMs: number } | undefined
   /** The time of the next round. It is infinite while one is running. */
   #dueMs = 0
+  /** The index of the metadata log up to which `#noteGrownTopics` has looked. */
+  #metadataIndex = 0
 
   constructor(context: Context) {
     this.#context = context
@@ -155,8 +157,24 @@ export class OffsetMirror {
       for (const { name, protocol } of metadata().state.groups.all.values())
         if (protocol === 'kafka') this.#pending.add(name)
     }
+    this.#noteGrownTopics()
     if (this.#pending.size > 0 || coordinator.hasChanges)
       runTask(inBackground(this.#context), this.#round(nowMs))
+  }
+
+  /**
+   * Resends the groups of each topic that has got more partitions. An added partition starts a cursor for every
+   * registered group, and that cursor must not hold back producers or retention if the group has never committed.
+   */
+  #noteGrownTopics(): void {
+    const metadata = this.#context.metadata()
+    if (metadata.applied.index === this.#metadataIndex) return
+    for (const { id, growths } of metadata.state.topics.values()) {
+      if ((growths?.at(-1)?.index ?? 0) <= this.#metadataIndex) continue
+      for (const { name, protocol } of metadata.groupsOfTopic(id))
+        if (protocol === 'kafka') this.#pending.add(name)
+    }
+    this.#metadataIndex = metadata.applied.index
   }
 
   *#round(nowMs: number): Task {

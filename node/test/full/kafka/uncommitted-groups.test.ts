@@ -91,6 +91,20 @@ test('a group that has not committed gets no offset in an added partition', () =
   expect(rig.kafka().request('OffsetFetch', { groupId: 'g' }, 7).topics).toEqual([])
 })
 
+test('only a group that commits holds back the producers of an added partition', () => {
+  const rig = new MixedRig(1, { maxBacklog: 60 })
+  rig.join('g')
+  rig.commit('commits', [10, 10])
+  fetchFrom(rig, 10)
+  expect(lagOf(rig, 'g')).toBe(0)
+  rig.native().call('alter', 'orders', { partitions: 3, force: true })
+  expect(rig.cursors('g')).toEqual([undefined, undefined, undefined])
+  expect(rig.cursors('commits')).toEqual([10, 10, 0])
+  expect(rig.call('group-delete', 'commits').error).toBeUndefined()
+  rig.cluster.pass(2000)
+  rig.send(2, 30)
+})
+
 test('a group that has not committed gives its registration to one that needs it', () => {
   changeLimits({ groupsMax: 2 })
   const rig = new MixedRig()
