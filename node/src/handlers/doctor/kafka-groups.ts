@@ -19,7 +19,7 @@ export function kafkaFindings(facts: GroupFacts): Finding[] {
 
 /**
  * Describes an otherwise healthy group that has not committed in some partitions with records. It stays healthy, because
- * a node cannot tell a consumer that hangs at its first record from one that has started at the end of the log.
+ * its consumers began to fetch after those records, or do not read those partitions.
  */
 export function partlyCommitted(facts: GroupFacts, state: string): Finding {
   const records = counted(facts.recordsWithoutCommit ?? 0, 'record')
