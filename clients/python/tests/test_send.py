@@ -1,5 +1,6 @@
 """A record is stored once and unchanged, or the error says that the outcome is unknown."""
 
+import copy
 import os
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -236,3 +237,14 @@ def test_call_that_an_old_cluster_cannot_repeat_safely_has_an_unknown_outcome(pr
         proxy.lose_reply("/records")
         with pytest.raises(QuorateError, match="outcome is unknown"):
             client.send(topic, 1)
+
+
+def test_clone_of_a_process_loses_no_record(client, topic):
+    """A restored snapshot of a virtual machine has the same process id and producers as the original."""
+    client.send(topic, 0, key="k")
+    producers = client._own().sender._producers
+    snapshot = copy.deepcopy(producers._idle)
+    client.send(topic, 1, key="k")
+    producers._idle = snapshot
+    client.send(topic, 2, key="k")
+    assert stored(topic) == [0, 1, 2]

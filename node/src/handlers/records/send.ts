@@ -119,7 +119,12 @@ function* write(send: Send, partition: number, run: RecordRun): Task<Result[]> {
   const reported = (result: Result): Result => (isUncertain ? asUncertain(result) : result)
   for (;;) {
     const answer = yield* attempt(send, item, isRepeatable)
-    if (!(answer instanceof QuorateError)) return resultsOf(send, run, answer).map(reported)
+    if (!(answer instanceof QuorateError)) {
+      const isFirst = send.numbering?.isRetry === false && !isUncertain
+      return isFirst && answer.duplicate
+        ? [sequenceInUse()]
+        : resultsOf(send, run, answer).map(reported)
+    }
     const { code, detail } = answer
     isUncertain ||= answer.outcome === 'unknown'
     const mayRetry = isRepeatable || !isUncertain
@@ -128,6 +133,16 @@ function* write(send: Send, partition: number, run: RecordRun): Task<Result[]> {
     const error = reported(clientError(send, answer, partition))
     return run.map(() => error)
   }
+}
+
+/**
+ * Returns the error for a first attempt that the partition takes for a duplicate. Another record has used its sequence,
+ * for example in a clone of the sender's process, so reporting a success would lose this one.
+ */
+function sequenceInUse(): QuorateError {
+  const detail =
+    'the producer has already used this sequence; if the request repeats a send, it needs retry'
+  return new QuorateError('QUORATE_PRODUCER_FENCED', detail)
 }
 
 function* attempt(

@@ -313,15 +313,24 @@ describe('send', () => {
       return reply[0] ?? reply
     }
     const delayed = numbered(0, { delay: '1h' })
-    expect(numbered(0, { delay: '1h' })).toEqual({ ...delayed, duplicate: true })
+    expect(numbered(0, { delay: '1h', retry: true })).toEqual({ ...delayed, duplicate: true })
     expect(numbered(5)).toMatchObject({ offset: 0, duplicate: false })
+    expect(numbered(5, { value: 'of a clone' }).error).toMatchObject({
+      code: 'QUORATE_PRODUCER_FENCED',
+      outcome: 'not-applied',
+    })
     cluster.crash(leader, 'power')
     expect(numbered(5, { retry: true })).toMatchObject({ offset: 0, duplicate: true })
     restart(leader)
     expect(numbered(4).error).toMatchObject({ code: 'QUORATE_PRODUCER_FENCED' })
     changeLimits({ producersMax: 1 })
     sendAll(name, [{ value: 'other', producer: newProducer(name), sequence: 0 }])
-    expect(numbered(5)).toEqual({ id: `${name}/0/-1`, topic: name, partition: 0, duplicate: true })
+    expect(numbered(5, { retry: true })).toEqual({
+      id: `${name}/0/-1`,
+      topic: name,
+      partition: 0,
+      duplicate: true,
+    })
     expect(numbered(6)).toMatchObject({ offset: 2, duplicate: false })
     expect(values(name)).toEqual(['v5', 'other', 'v6'])
   })
