@@ -2,6 +2,7 @@
 // survive the loss of one. A line starts with `!` if the operator can fix it with the nodes and topics as they are.
 // It starts with `~` if it follows from the number of zones or replicas, so that `--check` does not fail for ever in a
 // cluster that has two zones on purpose. In a cluster without zones, the lines are about machines instead.
+// Those always start with `~`, because an upgrade must not make the health check of an unchanged cluster fail.
 import type { ClusterStatus } from '@quorate/client'
 import { sizeLevel, zonesLevel } from '@quorate/node/limits/level'
 import { counted } from '@quorate/node/text/units'
@@ -39,7 +40,7 @@ export function zoneLines(status: ClusterStatus): string[] {
       : [`! no zone is set for ${lacking.join(', ')}; start every node with --zone`]),
     ...[...Map.groupBy(zoneRisks, ({ remedy }) => remedy)].map(([remedy, risks]) => {
       const [mark, advice] = remedies[remedy]
-      return `${mark} ${risksText(risks, domain)}; ${!hasZones && remedy === 'add-zones' ? addMachines : advice}`
+      return `${hasZones ? mark : '~'} ${risksText(risks, domain)}; ${!hasZones && remedy === 'add-zones' ? addMachines : advice}`
     }),
     ...(unlisted > 0
       ? [`~ and ${counted(unlisted, 'more partition')} would not survive the loss of a ${domain}`]

@@ -330,9 +330,9 @@ describe('in a cluster without zones', () => {
     cluster.settle()
     expect(cluster.crowding(cluster.voters)).toBe(0)
     expect(zoneLines(status())).toEqual([
-      '! 1 shard would not survive the loss of a machine: orders/0 (machine host1); run quorate cluster rebalance while all nodes are up',
+      '~ 1 shard would not survive the loss of a machine: orders/0 (machine host1); run quorate cluster rebalance while all nodes are up',
     ])
-    // The check must not fail in the middle of an upgrade, when a rebalance may be unable to help.
+    // In the middle of an upgrade, a rebalance may be unable to help.
     expect(zoneLines(status(sizeLevel - 1))).toEqual([])
     cluster.rebalance()
     expect(zoneLines(status())).toEqual([])
