@@ -4,10 +4,14 @@ Django replaces such connections only between web requests. A worker's thread wo
 and turn every message into a dead letter. Nothing here imports Django unless the program has done so.
 """
 
+import asyncio
 import sys
 from importlib import import_module
 
 from ._errors import log
+
+# All async handlers share one thread for their queries, and another handler may keep it busy.
+THREAD_WAIT_SECONDS = 1
 
 
 def close_old_connections() -> None:
@@ -23,4 +27,5 @@ def close_old_connections() -> None:
 async def close_old_async_connections() -> None:
     """Does the same in the thread in which Django runs the queries of async code."""
     if "django.db" in sys.modules:
-        await import_module("asgiref.sync").sync_to_async(close_old_connections)()
+        closing = asyncio.ensure_future(import_module("asgiref.sync").sync_to_async(close_old_connections)())
+        await asyncio.wait([closing], timeout=THREAD_WAIT_SECONDS)
