@@ -1,7 +1,7 @@
 // The Kafka door checks the records inside compressed batches, and every reader decodes every form of each codec.
 import zlib from 'node:zlib'
 import { batchHeaderBytes, chunksOf, decodeBatch, type WalkedBatch } from '@quorate/protocol'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { TimeShares } from '../../src/access/time-shares.ts'
 import type { Caller } from '../../src/api/caller.ts'
 import { kafkaErrors } from '../../src/api/kafka-errors.ts'
@@ -118,6 +118,25 @@ test.each<[string, number, Uint8Array[]]>([
     expect(decodeBatch(batch)).toEqual(decodeBatch(kafkaBatch(two)))
   },
 )
+
+test('thousands of zstd frames do not block the event loop, and only large ones wait for the thread pool', async () => {
+  const value = new Uint8Array(100_000)
+  const records = kafkaBatch([{ value }]).subarray(batchHeaderBytes)
+  const tiny = [...records.subarray(0, 2000)].map((byte) => zstdOf(Uint8Array.of(byte)))
+  const frames = Buffer.concat([...tiny, zstdOf(records.subarray(2000))])
+  const pool = vi.spyOn(zlib, 'zstdDecompress')
+  onTestFinished(() => pool.mockRestore())
+  let turns = 0
+  const count = (): void => {
+    turns += 1
+    if (pool.mock.calls.length === 0 && turns < 1000) setImmediate(count)
+  }
+  count()
+  const inflated = await new Promise((resolve) => inflater.large(frames, 'zstd', resolve))
+  expect(Buffer.compare(inflated as Uint8Array, records)).toBe(0)
+  expect(pool).toHaveBeenCalledTimes(1)
+  expect(turns).toBeGreaterThan(20)
+})
 
 test('a stored batch with bytes after its zstd frame stays readable', () => {
   const batch = withRecords(

@@ -22,7 +22,13 @@ const smallFramesMax = 8
  * get a much larger one than it needs.
  */
 const batchSizes = [8 * 1024 * 1024, maxDecompressedBytes]
-const frameSizes = [16 * 1024, 1024 * 1024, ...batchSizes]
+const frameSizes = [1024 * 1024, ...batchSizes]
+/**
+ * A zstd frame up to this size is inflated on the event loop. A batch can have 100,000 frames, and a trip to the thread
+ * pool for each would hold up all other large batches for minutes.
+ */
+const smallFrameBytesMax = 64 * 1024
+const framesPerTurn = smallBytesMax / smallFrameBytesMax
 
 const memory = new InflatedMemory()
 
@@ -80,15 +86,25 @@ async function inflateFrames(bytes: Uint8Array): Promise<Uint8Array> {
   const [first, second] = zstdFrames(bytes)
   if (first !== undefined && second === undefined) return inflateInPool(first, 'zstd', batchSizes)
   const joined = new Uint8Array(maxDecompressedBytes)
-  let length = 0
+  let [length, count] = [0, 0]
   for (const frame of zstdFrames(bytes)) {
-    const part = await inflateInPool(frame, 'zstd', frameSizes)
+    if (count++ % framesPerTurn === 0) await nextTurn()
+    const part = inflateIfSmall(frame) ?? (await inflateInPool(frame, 'zstd', frameSizes))
     if (length + part.length > joined.length) throw new RangeError(tooLarge)
     joined.set(part, length)
     length += part.length
     free(part)
   }
   return joined.subarray(0, length)
+}
+
+function inflateIfSmall(frame: Uint8Array): Uint8Array | undefined {
+  try {
+    return zlib.zstdDecompressSync(frame, { maxOutputLength: smallFrameBytesMax })
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') return undefined
+    throw error
+  }
 }
 
 /**
