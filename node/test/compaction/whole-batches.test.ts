@@ -112,6 +112,18 @@ test('a batch that cannot be decoded is kept as it is, and the records around it
   ])
 })
 
+test('a search by time finds the start of a kept batch that cannot be decoded', () => {
+  const rig = new TableRig(1, { segmentMs: 1000 })
+  const timed = Buffer.from(garbage)
+  for (const position of [27, 35]) timed.writeBigInt64BE(500n, position)
+  rig.writeBatch(withAttributes(new Uint8Array(timed), 1))
+  rig.writeBatch(kafkaBatch(['1', '2'].map((value) => ({ key: 'a', value }))))
+  rig.cluster.pass(20_000)
+  expect(batchesFrom(rig, 0).map(({ header }) => header.baseOffset)).toEqual([0, 3])
+  for (const at of [{ timeMs: 1 }, { timeMs: 500, byTimestamp: true }])
+    expect(rig.client.call('offsets', 'table', { partition: 0, at }).offset).toBe(0)
+})
+
 test('a record with the lowest timestamp survives', () => {
   const rig = new TableRig(1, { segmentMs: 1000 })
   const batch = Buffer.from(

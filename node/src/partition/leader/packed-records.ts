@@ -243,6 +243,11 @@ export function batchesOfRecords(records: readonly RawRecord[], bytesMax: number
   })
 }
 
+/** Returns the offset from which a reader gets all of a survivor. A whole batch may begin before its `offset`. */
+export function firstOffsetOf(record: RawRecord): number {
+  return record.batchFrom < 0 ? record.offset : wholeBatchOf(record).baseOffset
+}
+
 function wholeBatchOf({ bytes, batchFrom, contentTo, offset, storedMs }: RawRecord): StoredBatch {
   const payload = chunksOf(bytes.subarray(batchFrom, contentTo))
   const { baseOffset } = readBatchHeader(payload)

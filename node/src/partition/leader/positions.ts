@@ -7,6 +7,7 @@ import { kept } from '../parts/kept.ts'
 import { firstThat } from '../tables/first-that.ts'
 import type { LeaderContext } from './leader-service.ts'
 import { readFailure, readRange } from './log-reads.ts'
+import { firstOffsetOf } from './packed-records.ts'
 import { findTimestamp } from './timestamp-search.ts'
 
 /** A time is that of the append, or with `byTimestamp` the record's own. `highest` is the record with the highest timestamp. */
@@ -78,7 +79,7 @@ export function findPosition(
       const found =
         'value' in outcome && outcome.value.find(({ storedMs }) => storedMs >= at.timeMs)
       if (found && found.offset >= survivorsEnd) searchOriginals(at.timeMs)
-      else if (found) answerFrom(found.offset, found.storedMs)
+      else if (found) answerFrom(firstOffsetOf(found), found.storedMs)
       else if ('error' in outcome && ranges.includes(range)) done({ error: outcome.error.code })
       else findPosition(leadership, at, done, { includesDeleted })
     })

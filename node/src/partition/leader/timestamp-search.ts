@@ -14,6 +14,7 @@ import { noTimestamp, unknownTimestamp } from '../../storage/log/record-timestam
 import { type KeptRange, kept } from '../parts/kept.ts'
 import type { LeaderContext } from './leader-service.ts'
 import { readFailure, readRange } from './log-reads.ts'
+import { firstOffsetOf, type RawRecord } from './packed-records.ts'
 
 export interface TimestampedOffset {
   readonly offset: number
@@ -150,7 +151,7 @@ class TimestampSearch {
 
   *#inRange(range: KeptRange): Task<TimestampedOffset | undefined> {
     const leadership = this.#leadership
-    const outcome = yield* waitFor<CallResult<readonly TimestampedOffset[]>>((done) =>
+    const outcome = yield* waitFor<CallResult<readonly RawRecord[]>>((done) =>
       readRange(leadership, range, done),
     )
     if ('error' in outcome) {
@@ -158,8 +159,10 @@ class TimestampSearch {
       return undefined
     }
     let highestMs = noTimestamp
-    for (const { offset, timestampMs } of outcome.value) {
-      if (this.#matches(offset, timestampMs)) return { offset, timestampMs }
+    for (const record of outcome.value) {
+      const { offset, timestampMs } = record
+      if (this.#matches(offset, timestampMs))
+        return { offset: Math.max(firstOffsetOf(record), this.#offset), timestampMs }
       highestMs = Math.max(highestMs, timestampMs)
     }
     if (range.maxTimestampMs === undefined) rangeTimestamps.set(range, highestMs)
