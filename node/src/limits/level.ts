@@ -66,6 +66,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   mirror's requests have `readers`. A request between nodes asks which topics are deleted.
  *   A join and `review-settings` may have `protectsReplaced`. Cursor entries have resets that keep parked records and
  *   dead letters, a cursor has the set `unprotected`, and the requests between nodes for a reset say what it keeps.
+ *   A reset among the survivors of compaction has `skippedMax`.
  *
  * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

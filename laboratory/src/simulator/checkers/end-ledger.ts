@@ -114,8 +114,10 @@ export class EndLedger {
         this.#progress(account, change, commit)
         break
       case 'start':
+        this.#reset(account, change.offset, false)
+        break
       case 'reset':
-        this.#reset(account, change.offset, 'keepsSetAside' in change)
+        this.#reset(account, change.offset, 'keepsSetAside' in change, change.skippedMax)
         break
       case 'overtake':
         this.#overtake(account, change)
@@ -232,7 +234,7 @@ export class EndLedger {
     else if (!account.group.resetsMayDiscard) this.#object(account, offset, discardedByReset)
   }
 
-  #reset(account: EndAccount, offset: number, keepsSetAside: boolean): void {
+  #reset(account: EndAccount, offset: number, keepsSetAside: boolean, skippedMax = Infinity): void {
     const { name, asked, resetsMayDiscard } = account.group
     if (!asked.has('group-reset'))
       this.violations.push(`${name} is reset although nobody asked for that`)
@@ -241,7 +243,7 @@ export class EndLedger {
     if (keepsSetAside) this.note('parked or dead records kept by a reset', setAside.length)
     else if (setAside.length > 0 && !resetsMayDiscard)
       this.#object(account, setAside[0]!, discardedByReset)
-    const length = needed.length - (keepsSetAside ? setAside.length : 0)
+    const length = Math.min(skippedMax, needed.length - (keepsSetAside ? setAside.length : 0))
     account.count('skipped', length)
     account.restartAt(offset, keepsSetAside)
     this.note('resets')

@@ -188,10 +188,16 @@ export function endingsOf(cursor: Cursor, startOffset = 0): Endings {
 
 /**
  * Returns the cursor after a reset to `offset` that discards all parked records and dead letters. Leaders write such a
- * reset only below feature level 8.
+ * reset only below feature level 8. At most `skippedMax` records count as skipped.
  */
-export function afterReset(cursor: Cursor, offset: number, endOffset: number): Cursor {
-  const endings = endingsBelow(cursor, offset, 'skipped', neededBelow(cursor, offset))
+export function afterReset(
+  cursor: Cursor,
+  offset: number,
+  endOffset: number,
+  skippedMax = Infinity,
+): Cursor {
+  const skipped = Math.min(neededBelow(cursor, offset), skippedMax)
+  const endings = endingsBelow(cursor, offset, 'skipped', skipped)
   return {
     ...cursorAt(cursor.groupId, offset, cursor.seenMs, cursor.gaps),
     moved: cursor.moved,
@@ -205,7 +211,12 @@ export function afterReset(cursor: Cursor, offset: number, endOffset: number): C
  * Returns the cursor after a reset to `offset` that loses no parked record and no dead letter. Those below the offset
  * stay as they are, and the others become unsettled and protected.
  */
-export function afterKeepingReset(cursor: Cursor, offset: number, endOffset: number): Cursor {
+export function afterKeepingReset(
+  cursor: Cursor,
+  offset: number,
+  endOffset: number,
+  skippedMax?: number,
+): Cursor {
   const { unparked, undisplaced, unreplayed, unprotected, failures } = cursor
   const withoutKept = {
     ...cursor,
@@ -216,7 +227,7 @@ export function afterKeepingReset(cursor: Cursor, offset: number, endOffset: num
   const dead = rangesOf(failures.dead.map((failure) => failure.offset))
   const setAside = [unparked, undisplaced, unprotected].map((set) => set.with([0, offset]))
   return {
-    ...afterReset(withoutKept, offset, endOffset),
+    ...afterReset(withoutKept, offset, endOffset, skippedMax),
     unparked: unparked.with([offset, beyondOffsets]),
     undisplaced: undisplaced.with([offset, beyondOffsets]),
     failures: Failures.none.with(failures.dead.filter((failure) => failure.offset < offset)),

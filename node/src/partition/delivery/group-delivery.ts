@@ -39,7 +39,7 @@ import type { CursorWriter } from '../leader/cursor-writer.ts'
 import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
 import { inGap, readRecord } from '../leader/log-reads.ts'
 import { findPosition } from '../leader/positions.ts'
-import { lagOf, neededOf, withoutRemoved } from '../leader/survivors.ts'
+import { isCompacted, lagOf, neededOf, withoutRemoved } from '../leader/survivors.ts'
 import { Flow } from '../leases/flow.ts'
 import type { GroupContext, NodeCounts } from '../leases/group-context.ts'
 import { HandOut } from '../leases/hand-out.ts'
@@ -432,13 +432,22 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     this.#roster.wake()
   }
 
-  #startAt(offset: number, way: Exclude<ResetWay, 'dry-run'>, keepsMarks: boolean): void {
+  /** `skipped` is the number of records that the group skips. A cursor cannot count them among survivors. */
+  #startAt(
+    offset: number,
+    way: Exclude<ResetWay, 'dry-run'>,
+    keepsMarks: boolean,
+    skipped?: number,
+  ): void {
     this.beginCounting()
     this.abandoned.clear()
     const keepsSetAside = way === 'keeping-reset'
     const keeps = { ...(keepsMarks && { keepsMarks }), ...(keepsSetAside && { keepsSetAside }) }
     const kind = keepsSetAside ? 'reset' : way
-    this.writer.add({ kind, ...keeps, groupId: this.group.id, offset })
+    const isAmongSurvivors = isCompacted(this.#led.leadership.machine, firstOpen(this.cursor))
+    const isCapped = keepsSetAside && isAmongSurvivors && this.mirror === undefined
+    const cap = isCapped && skipped !== undefined && { skippedMax: Math.max(0, skipped) }
+    this.writer.add({ kind, ...keeps, ...cap, groupId: this.group.id, offset })
     this.beginAnew()
   }
 
@@ -526,7 +535,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
       else if ('error' in plan) done(plan)
       else if (way === 'dry-run') done(this.#withMoved(plan.value))
       else {
-        this.#startAt(plan.value.to, way, keepsMarks)
+        this.#startAt(plan.value.to, way, keepsMarks, plan.value.skipped)
         this.writer.afterCommit((isCommitted) => {
           if (isCommitted) done(this.#withMoved(plan.value))
           else done({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') })

@@ -14,7 +14,8 @@
 //            | ranges | ranges                  ; 18 discard as dropped, 19 discard as skipped
 //            | offset:number                ; from level 7 on: 20 reset that keeps marks
 //            |                              ; from level 8 on: 21 sparse,
-//            | offset:number | offset:number    ; 22 and 23 like 10 and 20, but keeping what is set aside
+//            | offset:number | offset:number    ; 22 and 23 like 10 and 20, but keeping what is set aside,
+//            | offset:number marks:uint8 skipped-max:number   ; 24 like 22, or like 23 if `marks` is 1
 //   ended    = count:number *(kind:uint8 ranges)    ; the kind is an index into `endKinds`
 //   removal  = ranges(settled) ranges(parked) ranges(uncut) count:number *cut
 //   progress = ranges(settled) ranges(deferred) count:number *text:string count:number *failure
@@ -46,6 +47,8 @@ export type CursorChange = { readonly groupId: number } & (
       readonly offset: number
       readonly keepsMarks?: true
       readonly keepsSetAside?: true
+      /** The most records that count as skipped, because compaction has removed others. It needs `keepsSetAside`. */
+      readonly skippedMax?: number
     }
   /** Records that the group has a member at the time of this entry, so that it does not count as idle. */
   | { readonly kind: 'seen' }
@@ -102,10 +105,12 @@ const kinds = [
   'sparse',
   'reset+set-aside',
   'reset+marks+set-aside',
+  'reset+skipped-max',
 ] as const
 
 function storedKindOf(change: CursorChange): (typeof kinds)[number] {
   if (change.kind === 'discard') return change.reason ?? change.kind
+  if ('skippedMax' in change) return 'reset+skipped-max'
   if ('keepsSetAside' in change)
     return 'keepsMarks' in change ? 'reset+marks+set-aside' : 'reset+set-aside'
   if ('keepsMarks' in change) return 'reset+marks'
@@ -123,6 +128,10 @@ export function encodeCursorChange(change: CursorChange): Uint8Array {
   if ('ranges' in change) writeRanges(writer, change.ranges)
   if ('offset' in change) writeNumber(writer, change.offset)
   if ('lost' in change) writeNumber(writer, change.lost)
+  if (change.kind === 'reset' && change.skippedMax !== undefined) {
+    writer.uint8(change.keepsMarks ? 1 : 0)
+    writeNumber(writer, change.skippedMax)
+  }
   return writer.finish()
 }
 
@@ -151,6 +160,12 @@ function readChange(reader: FieldReader): CursorChange {
   if (kind === 'reset+set-aside' || kind === 'reset+marks+set-aside') {
     const marks = kind === 'reset+marks+set-aside' && { keepsMarks: true as const }
     return { kind: 'reset', groupId, offset: readNumber(reader), ...marks, keepsSetAside: true }
+  }
+  if (kind === 'reset+skipped-max') {
+    const offset = readNumber(reader)
+    const marks = reader.uint8() === 1 && { keepsMarks: true as const }
+    const skippedMax = readNumber(reader)
+    return { kind: 'reset', groupId, offset, ...marks, keepsSetAside: true, skippedMax }
   }
   if (kind === 'seen' || kind === 'drop' || kind === 'forget' || kind === 'sparse')
     return { kind, groupId }

@@ -184,7 +184,11 @@ export class Cursors implements Part<void> {
     if (change.kind === 'reset') {
       const kept = change.keepsMarks && { resets: cursor.resets }
       const after = change.keepsSetAside ? afterKeepingReset : afterReset
-      return { ...after(cursor, change.offset, endOffset), ...kept, seenMs: nowMs }
+      return {
+        ...after(cursor, change.offset, endOffset, change.skippedMax),
+        ...kept,
+        seenMs: nowMs,
+      }
     }
     if (change.kind === 'count') return { ...cursor, endings: endingsOf(cursor, change.offset) }
     if (change.kind === 'sparse') return { ...cursor, isSparse: true }
