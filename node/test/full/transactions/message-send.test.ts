@@ -123,7 +123,7 @@ test('each record that is refused fails the attempt, also when that is caught', 
   expect(await readBoth()).toEqual([[4], [4]])
 })
 
-test('while outputs cannot be stored no more than `concurrency` are begun, and each abort is a failed attempt', async () => {
+test('while outputs cannot be stored no more than `concurrency` are begun, and no attempt fails', async () => {
   const { scene, cluster, read } = await ledgerOf(3, 1)
   const holder = await cluster.leader(credits)
   await cluster.crash(holder)
@@ -131,9 +131,9 @@ test('while outputs cannot be stored no more than `concurrency` are begun, and e
   await scene.member('a', { retry, concurrency: 3 }, ({ offset, send }) => send(credits, offset))
   await cluster.advance('9s')
   expect(scene.starts).toHaveLength(3)
-  await cluster.advance('2s')
-  const failure = { error: refusal('TRANSACTION_ABORTED', 'credits/0'), next: 'retry' }
-  expect(scene.errors).toMatchObject([failure, failure, failure])
+  await cluster.advance('20s')
+  expect([scene.starts.length, scene.errors]).toEqual([3, []])
+  expect(scene.warnings).toContainEqual(expect.stringMatching(/TRANSACTION_ABORTED.*credits\/0/))
   await cluster.restart(holder)
   await scene.settled()
   expect(sorted(await read(credits))).toEqual(range(20))
