@@ -48,6 +48,7 @@ jobs:
             cluster-tests/stock-clients/go/go.sum
       - run: .ci/install nats
       - run: .ci/install pglite
+      - run: .ci/install runtimes
       - run: sudo .ci/install prometheus
       - run: sudo .ci/install packages
       - run: .ci/install schemathesis
