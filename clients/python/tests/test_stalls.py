@@ -4,6 +4,7 @@ These cases take more than 30 seconds, so their programs start before all other 
 """
 
 import os
+import re
 import signal
 from contextlib import ExitStack
 
@@ -54,7 +55,7 @@ def test_stalls_begin(stalled):
 @pytest.mark.parametrize("case", ["threads", "asyncio"])
 def test_call_that_holds_the_gil_for_35_seconds_is_acknowledged(stalled, case):
     topic, worker = stalled[case]
-    assert "the worker could not run for 3" in worker.ended()
+    assert int(re.search(r"the worker could not run for (\d+) seconds", worker.ended())[1]) >= 30
     assert lag(topic) == 0
 
 
