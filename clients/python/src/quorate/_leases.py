@@ -22,6 +22,7 @@ LINGER_SECONDS = 0.005
 class Lease:
     name: str
     message_id: str
+    attempt: int
     received_at: float
     extended_at: float
     """When the last extension was started."""
@@ -93,7 +94,15 @@ class Leases:
         self._release(lease)
 
     def fail(self, lease: Lease, error: BaseException) -> None:
-        log.error("the handler of %s has failed", lease.message_id, exc_info=(type(error), error, error.__traceback__))
+        result = (
+            "so the message becomes a dead letter"
+            if is_terminal(error)
+            else "and the message is retried if attempts remain"
+        )
+        details = (type(error), error, error.__traceback__)
+        log.error(
+            "the handler of %s has failed in attempt %d, %s", lease.message_id, lease.attempt, result, exc_info=details
+        )
         if not lease.has_ended:
             lease.has_ended = True
             self._tasks.start(self._report(lease, error))
