@@ -304,6 +304,7 @@ class ServerProcess {
         this.#remember(featureLevel)
         this.#log.info('node.started', {
           address: node.address,
+          http: this.#http?.address,
           kafka: node.kafkaAddress,
           pid: process.pid,
         })
