@@ -358,6 +358,24 @@ test('the status names what is on the move and what is missing, the first ones a
   ])
 })
 
+test('a group that holds back retention is explained, with the command that says more', () => {
+  const retentionHeld = [{ group: '5-0', reason: 'held-back-by-group: load' }]
+  const lists = { halted: [], amnesiac: [], retentionHeld, damage: [] }
+  const nodes = [{ node: 'n1', up: true, ready: true, replicas: 1, refusing: null, ...lists }]
+  const status = {
+    clusterId: 'c',
+    metadataLeader: 'n1',
+    metadataTerm: 2,
+    topics: 1,
+    nodes,
+    moves: [],
+    leaving: [],
+  }
+  expect(statusLines(status as unknown as ClusterStatus)).toContainEqual(
+    expect.stringMatching(/^! n1: retention of 5-0 waits: .*compaction.*quorate doctor load$/),
+  )
+})
+
 test('a node that has started without a metadata leader does not look empty', () => {
   const lists = { halted: [], amnesiac: [], retentionHeld: [], damage: [] }
   const n1 = { node: 'n1', up: true, ready: false, replicas: 0, refusing: null, ...lists }

@@ -289,11 +289,19 @@ function attention(node: NodeStatus, address?: string): string[] {
       moreDamage,
     ),
     ...retentionHeld.map(
-      ({ group: shard, reason }) => `! ${name}: retention of ${shard} waits: ${reason}`,
+      ({ group: shard, reason }) =>
+        `! ${name}: retention of ${shard} waits: ${reason}${heldAdvice(reason)}`,
     ),
     ...(refusing === null ? [] : [`! ${name} refuses new records: ${refusing}`]),
     ...(timeAhead === undefined ? [] : [`! ${name}: ${aheadText(timeAhead)}`]),
   ]
+}
+
+/** Explains a `reason` that names a group. */
+function heldAdvice(reason: string): string {
+  const group = /^held-back-by-group: (\S+)$/.exec(reason)?.[1]
+  if (group === undefined) return ''
+  return `; neither retention nor compaction passes the records that this group still needs, see quorate doctor ${group}`
 }
 
 function aheadText({ groups: shards, group: shard, aheadMs }: TimeAhead): string {

@@ -165,5 +165,9 @@ function effect({ partitions, protocol, kept }: GroupReset, { orderBy }: Wish): 
     unknown > 0
       ? `; the numbers of repeated and skipped records leave out ${counted(unknown, 'partition')} without a commit`
       : ''
-  return `this reset ${[...order, ...(partitions.length > 0 ? moves : ['moves nothing'])].join(', ')}${note}`
+  const again =
+    kept && sum('repeated') > 0
+      ? '; dead letters and parked records from the new position on become ordinary records again'
+      : ''
+  return `this reset ${[...order, ...(partitions.length > 0 ? moves : ['moves nothing'])].join(', ')}${note}${again}`
 }

@@ -245,9 +245,8 @@ export function stuckHandler(facts: GroupFacts): Finding | undefined {
   if (running?.step?.startsWith(refusedSendsStep)) {
     return finding('stuck-handler', {
       cause: `the handler of ${ids[0]} is ${running.step}${behind(sums.behindStuck)}`,
-      advice:
-        'remove the cause that the error names, and the member continues by itself. If the message is at fault, park it',
-      run: [park(facts, { ids })],
+      advice: `remove the cause that the error names, for example with \`quorate user grant\`, and the member continues by itself. Only if the message names a wrong topic, run ${inline(park(facts, { ids }))}`,
+      look: command('group stacks', group.name),
     })
   }
   if (member?.load?.iterator === 'asking') return neverAcknowledged(facts, ids[0]!, oldest.forMs)

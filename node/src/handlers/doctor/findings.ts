@@ -318,9 +318,13 @@ function healthy(facts: Facts): Finding {
     const advice = matchesNone ? filterAdvice({ ...facts, group }) : 'nothing to do'
     return finding('healthy', { cause, advice })
   }
+  const filterNote =
+    sums.parked > 0 && group.protectedFilters
+      ? '; a replay ignores filters, so select the parked records of one filter with --header'
+      : ''
   return finding('healthy', {
     cause,
-    advice: `these records stay unhandled until you run ${replays.join(' and ')}`,
+    advice: `these records stay unhandled until you run ${replays.join(' and ')}${filterNote}`,
     look: command(deadLetters > 0 ? 'dlq ls' : 'park ls', group.name),
   })
 }

@@ -14,6 +14,9 @@ async function expectParked(scene: Scene): Promise<void> {
   await scene.settled()
   expect([...scene.done].sort()).toEqual([0, 3])
   expect([(await scene.group()).parked, await countsOf(scene)]).toEqual([2, { filtered: 2 }])
+  expect(JSON.stringify(await scene.client.admin.diagnose('g'))).toContain(
+    'a replay ignores filters',
+  )
   await scene.client.admin.replayParked('g')
   await scene.settled()
   expect([...scene.done].sort()).toEqual([0, 1, 3, 4])
