@@ -370,6 +370,7 @@ test('a group that holds back retention is explained, with the command that says
     nodes,
     moves: [],
     leaving: [],
+    underReplicated: [],
   }
   expect(statusLines(status as unknown as ClusterStatus)).toContainEqual(
     expect.stringMatching(/^! n1: retention of 5-0 waits: .*compaction.*quorate doctor load$/),
