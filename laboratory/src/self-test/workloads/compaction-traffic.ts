@@ -125,7 +125,11 @@ export class CompactionTraffic {
     const { segmentMs, retentionMs } = this.#plan
     const isIdle = (): boolean => this.#runningReaders + this.#openAlterations === 0
     expectSoon(cluster, isIdle, 'a reader or an alteration does not end')
-    if (this.#loaders !== undefined) awaitLoad(cluster, this.#loaders)
+    if (this.#loaders !== undefined) {
+      awaitLoad(cluster, this.#loaders)
+      this.#loaders.deleteAgain()
+      awaitLoad(cluster, this.#loaders)
+    }
     const written = ledger.nextOffset
     if (this.#hasGroup) {
       // Retention may delete records before the group's cursor exists.

@@ -76,6 +76,18 @@ export class TableLoaders {
     this.#watch(load)
   }
 
+  /**
+   * Deletes all earlier groups once more, and must be called after the faults. A join that has timed out at a node
+   * without a quorum can still take effect, and then creates a deleted group again. That group would stop compaction.
+   */
+  deleteAgain(): void {
+    const deleteFrom = (number: number): void => {
+      this.#isLoading = number <= this.#loads
+      if (this.#isLoading) this.#delete(`${this.#prefix}-${number}`, () => deleteFrom(number + 1))
+    }
+    deleteFrom(1)
+  }
+
   #consume(load: Load): void {
     if (load.leave === undefined) return
     const { group, orderBy } = load
@@ -128,7 +140,10 @@ export class TableLoaders {
       const { leave } = load
       load.leave = undefined
       leave?.()
-      this.#later(() => this.#delete(load.group))
+      const deleted = (): void => {
+        this.#isLoading = false
+      }
+      this.#later(() => this.#delete(load.group, deleted))
     })
   }
 
@@ -144,11 +159,11 @@ export class TableLoaders {
     this.#count('tables loaded by new groups')
   }
 
-  #delete(group: string): void {
+  #delete(group: string, done: () => void): void {
     const subject = apiSubject('group-delete', undefined, group)
     this.#process.core.call(subject, undefined, callOptions, (error) => {
-      if (error === undefined || error.code === 'QUORATE_UNKNOWN_GROUP') this.#isLoading = false
-      else this.#later(() => this.#delete(group))
+      if (error === undefined || error.code === 'QUORATE_UNKNOWN_GROUP') done()
+      else this.#later(() => this.#delete(group, done))
     })
   }
 
