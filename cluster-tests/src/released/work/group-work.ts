@@ -108,8 +108,12 @@ export const unhandledRecords: ReleaseWork<void> = {
     )
     assert.partialDeepStrictEqual(unhandled, { skipped: 1, dropped: 1, expired: 0 })
     for (const [offset, state] of ['skipped', 'dropped', 'settled'].entries()) {
-      const [trace] = await client.admin.trace(topic, { partition: 0, offset })
-      assert.partialDeepStrictEqual(trace?.groups, [{ group, state }])
+      // Like the counts, a state is unknown while the restarted nodes take their partitions back.
+      const traced = await waitUntil(`the state of offset ${offset} is known`, async () => {
+        const [trace] = await client.admin.trace(topic, { partition: 0, offset })
+        return trace?.groups.find((each) => each.group === group)?.state
+      })
+      assert.equal(traced, state)
     }
   },
 }
