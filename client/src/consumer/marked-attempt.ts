@@ -217,9 +217,9 @@ export class MarkedAttempt<Value> {
         placed instanceof QuorateError ? reject(placed) : resolve(placed),
       )
     })
-    const timed = sends.map((record) => placement.withDueTime(record))
-    if (sends.some(isDelayed))
-      await Promise.all(shares.map((share) => this.#checkDelays(share, untilMs)))
+    const hasDelays = sends.some(isDelayed)
+    const timed = hasDelays ? sends.map((record) => placement.withDueTime(record)) : sends
+    if (hasDelays) await Promise.all(shares.map((share) => this.#checkDelays(share, untilMs)))
     this.#unchecked = undefined
     return timed
   }

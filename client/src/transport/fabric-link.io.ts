@@ -36,11 +36,16 @@ export class FabricLink extends SocketLink {
   }
 }
 
+const withoutWhitespace = (pem: string): string => pem.replace(/\s/g, '')
+
+/** The public root certificates that Node.js knows, without whitespace. They are prepared at the first TLS connection. */
+let publicRoots: readonly string[] | undefined
+
 /** Warns if one of the authorities is among the public ones that Node.js knows. */
 function warnIfPublic(ca: readonly string[]): void {
-  const bare = (pem: string): string => pem.replace(/\s/g, '')
-  const trusted = bare(ca.join(''))
-  if (!rootCertificates.some((root) => trusted.includes(bare(root)))) return
+  publicRoots ??= rootCertificates.map(withoutWhitespace)
+  const trusted = withoutWhitespace(ca.join(''))
+  if (!publicRoots.some((root) => trusted.includes(root))) return
   const text =
     'over a fabric, a public authority lets a stranger answer under a name of their own, and receive the login. ' +
     'Set tls.servername to a name that all nodes have'
