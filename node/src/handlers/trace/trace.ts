@@ -191,11 +191,10 @@ function* endsText(context: Context, place: RecordPlace): Task<string> {
   const wanted = { ...place, groupIds, storedTerm: 0, producerId: -1 }
   const answers =
     groupIds.length === 0 ? [] : (yield* callAll(context, memoryMethod, wanted)).answers
+  const memories = memoriesByGroup(answers)
   const ends = named.map(({ group, end }) => {
-    const memories = answers
-      .flatMap(({ groups }) => groups)
-      .filter(({ groupId }) => groupId === group.id)
-    const state = groupTrace(context, group, '', end, memories).state ?? end?.state
+    const state =
+      groupTrace(context, group, '', end, memories.get(group.id) ?? []).state ?? end?.state
     return `; group ${group.name}: ${state === undefined || state === 'unknown' ? 'no longer known' : state}`
   })
   const more = groups.length > namedGroupsMax ? '; further groups are not shown' : ''
@@ -308,10 +307,7 @@ function* complete(
   const wanted = { ...place, storedTerm, producerId: record.producerId ?? -1 }
   const { answers } = yield* callAll(context, memoryMethod, wanted)
   const sender = answers.find((answer) => answer.sender !== undefined)?.sender
-  const memories = groupBy(
-    answers.flatMap(({ groups }) => groups),
-    ({ groupId }) => groupId,
-  )
+  const memories = memoriesByGroup(answers)
   const byGroup = new Map(states.map(({ groupId, ...state }) => [groupId, state]))
   const groups = groupsOf(context, place).map((group) =>
     groupTrace(
@@ -334,6 +330,15 @@ function* complete(
 function showsOrigin(context: Context, request: AnyRequest, origin: string): boolean {
   if (context.guard.allows(request.caller, { right: 'consume', on: request.topic })) return true
   return /^\$?[\w.-]+\/\d+\/\d+$/.test(origin) && seesMessage(context, request, origin)
+}
+
+function memoriesByGroup(
+  answers: readonly ValueOf<typeof memoriesSchema>[],
+): ReadonlyMap<number, readonly MemoryHere[]> {
+  return groupBy(
+    answers.flatMap(({ groups }) => groups),
+    ({ groupId }) => groupId,
+  )
 }
 
 function groupTrace(
