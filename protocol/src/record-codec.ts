@@ -370,7 +370,7 @@ export function readHeader(reader: VarintReader): RecordHeader {
 
 const storedName = Symbol('stored name')
 
-/** Returns the name of a decoded header as it is stored. It differs from `key` only if it is not UTF-8. */
+/** Returns the original bytes of a header's name. If they are not valid UTF-8, the string `key` cannot represent them. */
 export function storedNameOf(header: RecordHeader): Uint8Array {
   return (header as { [storedName]?: Uint8Array })[storedName] ?? Buffer.from(header.key)
 }

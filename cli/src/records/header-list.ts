@@ -41,7 +41,7 @@ export function encodedIfLarge(headers: readonly RecordHeader[]): EncodedHeaders
   return bytes > listedBytesMax ? encodeHeaders(storedHeadersOf(headers)) : undefined
 }
 
-/** Returns true if `texts`, together with `headersBase64`, says all there is to say about the headers. */
+/** Returns true if `texts`, together with `headersBase64`, represents the headers without any loss. */
 export function isExact(texts: HeaderValues, headers: readonly RecordHeader[]): boolean {
   const names = Object.keys(texts)
   return headers.every((header, at) => {

@@ -9,7 +9,7 @@ import type { EventLog } from '../observe/log.ts'
 type SummedEvent = 'audit.login' | 'audit.login-failed' | 'audit.refused'
 type Fields = Readonly<Record<string, string | undefined>>
 
-/** The change of one named value, such as an offset. */
+/** One changed value in an audit record, such as a group's offset in the partition `name`, with its old and new value. */
 interface ValueChange {
   readonly name: string
   readonly from: string

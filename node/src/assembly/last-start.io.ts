@@ -38,7 +38,7 @@ export interface RecalledStart {
   remember(featureLevel: number): void
 }
 
-/** Completes the options with those of the last start, and logs what it has taken from there. */
+/** Fills in the zone and addresses that `given` omits with the values from the node's last start, and logs those values. */
 export async function recallLastStart(
   disk: Disk,
   given: ServerConfig,
@@ -114,7 +114,7 @@ function nextStart(given: ServerConfig, last: StoredStart): StoredStart {
   }
 }
 
-/** Returns the address as text, or undefined if it is worth nothing to the next start because it names no port. */
+/** Returns the address as text. Returns undefined for port 0, because the next start would get another port anyway. */
 function lasting(address: HostAndPort | undefined): string | undefined {
   return address?.port ? formatAddress(address.host, address.port) : undefined
 }

@@ -55,7 +55,10 @@ function marked(resend: WriteCommand): WriteCommand {
   return { ...resend, respond: (result) => resend.respond({ ...result, duplicate: !result.error }) }
 }
 
-/** Lets a Kafka producer continue although it has expired or is unknown. The producer must not be an evicted one. */
+/**
+ * Adds a Kafka producer to the partition's producer table if its entry has expired or is missing, so that its batch can be
+ * accepted. Do not call it for a producer that was evicted from a full table, because that one is restored separately.
+ */
 function resumeIfForgotten(write: WriteCommand, admission: BatchAdmission, run: EntryRun): void {
   const { header, resumption } = write
   if (resumption === undefined) return

@@ -42,7 +42,10 @@ function namesOf(partitions: readonly PartitionAtStake[]): string {
   return `${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}`
 }
 
-/** Returns the nodes whose replicas cannot vote, including `lost`, if they leave the partition without a quorum. */
+/**
+ * Checks whether the partition has a quorum without the node `lost`. If it has none, returns the nodes whose replicas
+ * cannot vote, which include `lost`. Otherwise returns undefined.
+ */
 function missingFromQuorum(
   { leader, replicas, move }: PartitionAtStake,
   lost: string,

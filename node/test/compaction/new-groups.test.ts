@@ -12,7 +12,7 @@ const hotKeys = Array.from({ length: 10 }, (_, key) => `hot${key}`)
 /** The offsets of the keys `a` to `d`, which are never overwritten. Only removed records lie between them. */
 const cold = [100, 201, 302, 403]
 
-/** A topic that has been compacted before the group `g` exists. */
+/** Sets up a topic on which compaction has already run, so that a test can start the group `g` on it afterwards. */
 class LoadingRig extends GroupRig {
   /** For each of `cold`, a time just after its record was stored. */
   readonly afterMs: number[] = []

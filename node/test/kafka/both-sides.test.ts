@@ -73,7 +73,7 @@ test('every native reader gets null values, unusual headers and missing timestam
 
 test('a batch whose records do not match its header fails a stream, and is one dead letter of a group', () =>
   onBothSides(1, async (scene) => {
-    // Only the door for native producers stores such a batch.
+    // The Kafka port would refuse this malformed batch, so the test writes it through the NATS port.
     const batch = chunksOf(kafkaBatch([{ value: 'one' }], 'gzip', 3))
     const native = scene.cluster.client('n1')
     const write = encodeWriteRequest([{ topicId: routeOf(scene).topicId, partition: 0, batch }])

@@ -226,7 +226,7 @@ describe.runIf(process.platform === 'linux')('the data lock between containers',
 
   test('refuses a directory that another container holds, and leaves its pid file alone', async () => {
     const folder = newFolder()
-    // The abstract socket of another container is invisible, and its process can have the same pid.
+    // This imitates a node in another container. Only its socket file is visible here, and its pid can equal ours.
     const other = await lockWithSocket(folder, 0o666)
     fs.writeFileSync(`${folder}/pid`, `${process.pid}\n`)
     await expect(lockDataFolder(folder)).rejects.toThrow(/, pid \d+ in another container/)

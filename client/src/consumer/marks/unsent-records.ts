@@ -32,7 +32,7 @@ interface Note {
   readonly topic: string
   readonly partition: number
   readonly offset: number
-  /** The `record` of the mark's maker. */
+  /** The field `record` of the mark, which identifies the record whose handler wrote that mark. */
   readonly record: string
   readonly markKey: string
 }

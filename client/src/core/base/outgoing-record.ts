@@ -20,8 +20,9 @@ export interface OutgoingRecord extends CopiedRecord {
 }
 
 /**
- * Returns true for a copy that gets a batch of its own: one that is too large without compression, or whose timestamp
- * is so extreme that its difference from another one may not be a safe integer. `sizeBytes` is the record's size.
+ * Returns true if a record that is loaded from an export must be sent in a batch of its own. That is the case if it is too
+ * large without compression, or if its timestamp is so extreme that its difference from another one may not be a safe
+ * integer. `sizeBytes` is the record's size.
  */
 export function needsOwnBatch({ isCopy, timestampMs }: CopiedRecord, sizeBytes: number): boolean {
   if (isCopy !== true) return false

@@ -130,7 +130,7 @@ export class ProducerCore {
     return entry
   }
 
-  /** Queues a send that does not fit into the buffer. The queue has no byte limit, so a large one causes a warning. */
+  /** Queues a send that does not fit into the buffer. The queue has no byte limit, so this warns once if it grows large. */
   #wait(entry: Entry): void {
     const { limits, warn } = this.#parts.environment
     this.#waiting.push(entry)

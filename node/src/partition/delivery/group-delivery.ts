@@ -432,7 +432,10 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
     this.#roster.wake()
   }
 
-  /** `skipped` is the number of records that the group skips. A cursor cannot count them among survivors. */
+  /**
+   * Moves the group to `offset`. `skipped` is the number of records that it skips. The caller must supply that number for
+   * the compacted part of the log, where the cursor would also count the offsets of removed records.
+   */
   #startAt(
     offset: number,
     way: Exclude<ResetWay, 'dry-run'>,

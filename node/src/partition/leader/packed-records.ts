@@ -120,7 +120,7 @@ export function aloneInBatch(record: RawRecord): Chunks {
   return chunksOf(head.subarray(0, headBytes), content)
 }
 
-/** Returns the batch whose records are the compressed result of `aloneInBatch`. */
+/** Builds a batch with one record. `compressed` is the record as `aloneInBatch` encodes it, after compression. */
 export function compressedBatchOf(
   record: RawRecord,
   compression: Compression,

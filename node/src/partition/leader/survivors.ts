@@ -61,7 +61,11 @@ export function neededOf(state: Survivors, logStart: number, cursor: Cursor, end
   return withoutRemoved(state, logStart, firstAtRisk(cursor), end, (to) => neededBelow(cursor, to))
 }
 
-/** Returns `countBelow(end)`, but counts no more offsets between `first` and `logStart` than there are survivors. */
+/**
+ * Corrects a count of offsets for the records that compaction has removed. `countBelow` counts offsets from `first` up to
+ * its argument. Below `logStart`, many offsets have no record, so that part of the count is capped at the number of
+ * records that compaction has kept.
+ */
 export function withoutRemoved(
   state: Survivors,
   logStart: number,

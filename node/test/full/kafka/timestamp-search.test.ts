@@ -166,7 +166,7 @@ test('a batch that cannot be decoded is found by exactly the searches that its h
   const rig = new TimestampRig()
   const broken = timestampedBatch({ timestamps: [20, 30], compression: 'gzip' })
   rig.write({ timestamps: [10] })
-  // Only the door for native producers stores such a batch.
+  // The Kafka port would refuse this malformed batch, so the test writes it through the NATS port.
   const { native } = rig
   const batch = chunksOf(withAttributes(broken.fill(7, batchHeaderBytes), 1))
   const write = encodeWriteRequest([
