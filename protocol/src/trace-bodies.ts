@@ -19,7 +19,12 @@ import {
 } from './schema.ts'
 import { scheduleFields } from './send-bodies.ts'
 
-const traceRequestFields = { partition: count, offset: count }
+const traceRequestFields = {
+  partition: count,
+  offset: count,
+  /** If given, the reply describes only this group. Nodes before version 0.5.0 ignore it. */
+  group: optional(refined(text, { ignoreInvalid: true, checkSpelling: false })),
+}
 export interface TraceRequest extends Shape<typeof traceRequestFields> {}
 export const traceRequest = request<TraceRequest>(traceRequestFields, 'TraceRequest')
 

@@ -250,6 +250,8 @@ const table: Table = {
   trace: {
     partition: number('partition'),
     offset: [...number('offset'), [undefined, 'offset must be']],
+    // An invalid value is ignored, as it was before the field existed.
+    group: [],
   },
   'find-key': { keyHash: each('keyHash must be', undefined, 'order-17') },
   'group-list': { after },

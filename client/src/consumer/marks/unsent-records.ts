@@ -243,7 +243,11 @@ export class UnsentRecords {
   }
 
   async #fateOf({ topic, partition, offset }: Note): Promise<Fate> {
-    const request = { verb: 'trace', topic, body: { partition, offset } } as const
+    const request = {
+      verb: 'trace',
+      topic,
+      body: { partition, offset, group: this.#group },
+    } as const
     const { callDeadlineMs } = this.#client.environment.limits
     const state = await abortable<string | undefined>(this.#searcher.signal, (resolve, reject) =>
       callApi(this.#client, request, callDeadlineMs, (error, reply) => {
@@ -255,10 +259,13 @@ export class UnsentRecords {
     return fates[state as RecordState] ?? 'open'
   }
 
-  /** Returns the state of a record that retention has deleted. `trace` gives it only in the text of its error. */
+  /**
+   * Returns the state of a record that retention has deleted. `trace` gives it only in the text of its error. The result
+   * is "not known yet" while the partition's leader does not serve the group, which leaves the message's fate open.
+   */
   #stateIn({ message }: QuorateError): string {
-    const state = new RegExp(`; group ${this.#group}: ([a-z-]+)(?![a-z -])`).exec(message)?.[1]
-    return state ?? 'unknown'
+    const state = message.split(`; group ${this.#group}: `)[1]?.match(/^[a-z -]*[a-z]/)?.[0]
+    return state === undefined || state === 'no longer known' ? 'unknown' : state
   }
 
   /** Sends the records of the note's mark. A row of the store keeps other consumers from sending them too. */

@@ -175,7 +175,10 @@ function groupsOf(context: Context, { topicId, groupIds }: RecordPlace): GroupRe
 
 const namedGroupsMax = 10
 
-/** Returns text for an error message about a record that retention has deleted: its final state in each group. */
+/**
+ * Returns text for an error message about a record that retention has deleted: its final state in each group.
+ * Consumers with a store parse this text to decide whether they must send a handler's records, so keep its form.
+ */
 function* endsText(context: Context, place: RecordPlace): Task<string> {
   const { partition, offset } = place
   const groups = groupsOf(context, place)
@@ -184,7 +187,8 @@ function* endsText(context: Context, place: RecordPlace): Task<string> {
       .ledOf(group.id)
       .find((each) => each.partition === partition)
       ?.inspect()
-    return { group, end: inspection?.cursor.endings && inspection.endOf(offset) }
+    const end = inspection?.cursor.endings && inspection.endOf(offset)
+    return { group, end, isServed: inspection !== undefined }
   })
   // A dead letter outlives its original, and only its queue knows whether it has since been replayed or discarded.
   const groupIds = named.flatMap(({ group, end }) => (end?.moved === undefined ? [] : group.id))
@@ -192,7 +196,9 @@ function* endsText(context: Context, place: RecordPlace): Task<string> {
   const answers =
     groupIds.length === 0 ? [] : (yield* callAll(context, memoryMethod, wanted)).answers
   const memories = memoriesByGroup(answers)
-  const ends = named.map(({ group, end }) => {
+  const ends = named.map(({ group, end, isServed }) => {
+    // A new leader does not serve its groups at once.
+    if (!isServed) return `; group ${group.name}: not known yet`
     const state =
       groupTrace(context, group, '', end, memories.get(group.id) ?? []).state ?? end?.state
     return `; group ${group.name}: ${state === undefined || state === 'unknown' ? 'no longer known' : state}`
@@ -272,18 +278,18 @@ const keyMethod: PeerMethod<{ topicId: number; keyHash: string }, KeysHere, Cont
 }
 
 function* handleTrace(context: Context, request: ApiRequest<'trace'>): ReplyTask<'trace'> {
-  const { partition, offset } = request.body
+  const { partition, offset, group } = request.body
   const topic = yield* latestTopic(context, request)
   checkPartition(topic, partition)
   const shownIds = (): number[] =>
     [...context.metadata().groupsOfTopic(topic.id)]
-      .filter(({ name }) => seesGroup(context, request, name))
+      .filter(({ name }) => name === (group ?? name) && seesGroup(context, request, name))
       .map(({ id }) => id)
   const place = {
     topicId: topic.id,
     partition,
     offset,
-    ...(!seesAll(context, request) && { groupIds: shownIds() }),
+    ...((group !== undefined || !seesAll(context, request)) && { groupIds: shownIds() }),
   }
   const { answers, failures } = yield* callAll(context, storedMethod, place)
   const [stored] = answers

@@ -401,13 +401,18 @@ const notesOf = ({ database }: Shop): unknown[] =>
 
 /** Leaves one message whose work is committed, and whose process has crashed before the ack. */
 async function crashAfterCommit(shop: Shop, options: object = {}, ttl?: '10s'): Promise<void> {
-  const { cluster, client, consume, afterCommit, rows } = shop
+  const { cluster, client, consume, afterCommit } = shop
   await client.producer().send(jobs, { key: 'k1', number: 1 }, ttl ? { ttl } : {})
+  let isCommitted = false
+  const store = afterCommit(() => {
+    isCommitted = true
+    return never()
+  })
   cluster.process('first', async ({ connect }) => {
-    await consume({ ...options, store: afterCommit(never) }, undefined, await connect())
+    await consume({ ...options, store }, undefined, await connect())
     await never()
   })
-  await cluster.until(() => rows().length === 1)
+  await cluster.until(() => isCommitted)
   await cluster.crash('first')
   await cluster.advance('35s')
 }
@@ -439,6 +444,11 @@ const endings: Record<string, (shop: Shop) => Promise<unknown>> = {
     await crashAfterCommit(shop)
     await shop.admin.alterTopic(jobs, { retention: '2s', unsettled: 'expire', force: true })
     await shop.cluster.advance('30s')
+  },
+  'is deleted by retention from a topic with many groups': async (shop) => {
+    for (const number of range(12))
+      await (await shop.client.consume(jobs, { group: `a${number}` }, () => {})).close()
+    await endings['is deleted by retention']!(shop)
   },
 }
 
