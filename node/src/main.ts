@@ -78,6 +78,7 @@ export async function runServer(
     const base = { node: identity.nodeId }
     const log = pinoLog({ base, level: given.logLevel })
     const auditLog = ['info', 'silent'].includes(given.logLevel) ? log : pinoLog({ base })
+    if (lock.isIncomplete) log.warn('node.lock-incomplete', { data: given.data })
     const start = await recallLastStart(createNodeDisk(), given, log)
     const { config } = start
     const tls = await openTls(config, identity, log)

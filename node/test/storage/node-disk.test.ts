@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import nodeFs, * as fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
+import { Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ActorSystem, keyedRandom } from '@quorate/actors'
@@ -236,6 +237,27 @@ describe.runIf(process.platform === 'linux')('the data lock between containers',
     expect(await lockWithSocket(folder, 0o666)).toBeUndefined()
     lock.release()
     expect(fs.readdirSync(folder)).toEqual([])
+  })
+
+  test('is incomplete only if the volume cannot hold a socket', async () => {
+    const folder = newFolder()
+    const isIncomplete = async () => {
+      const lock = await lockDataFolder(folder)
+      lock.release()
+      return lock.isIncomplete
+    }
+    expect(await isIncomplete()).toBe(false)
+    const { listen } = Server.prototype
+    const spy = vi.spyOn(Server.prototype, 'listen').mockImplementation(function (
+      this: Server,
+      ...given
+    ) {
+      if (!Object(given[0]).path?.startsWith('/proc/self/fd/')) return listen.apply(this, given)
+      this.emit('error', new Error('EOPNOTSUPP'))
+      return this
+    })
+    onTestFinished(() => spy.mockRestore())
+    expect(await isIncomplete()).toBe(true)
   })
 
   test('removes the socket of a process that was killed', async () => {

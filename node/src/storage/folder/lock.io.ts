@@ -20,6 +20,8 @@ import {
 } from './socket-lock.io.ts'
 
 export interface DataLock {
+  /** True if the directory could not take a socket on Linux, so that a node in another container would not see the lock. */
+  readonly isIncomplete: boolean
   /** Resolves with true if another process has taken the lock, which one on another machine can do. */
   isTakenOver(): Promise<boolean>
   /** Releases the lock and deletes the pid file. */
@@ -209,6 +211,7 @@ function lockOf(
   { path, shared }: { readonly path?: string; readonly shared?: SocketLock | undefined },
 ): DataLock {
   return {
+    isIncomplete: path === undefined && shared?.hasSocketInFolder !== true,
     isTakenOver: async () => shared?.isTakenOver() ?? false,
     release(done) {
       if (readPid(folder) === process.pid) fs.rmSync(pidPath(folder), { force: true })
@@ -246,7 +249,7 @@ function failed(folder: string, cause: unknown): QuorateError {
 export function lockDataFolder(
   folder: string,
   options: LockOptions = {},
-): Promise<{ isTakenOver(): Promise<boolean>; release(): void }> {
+): Promise<Omit<DataLock, 'release'> & { release(): void }> {
   return new Promise((resolve, reject) => {
     const done: LockDone = (error, lock) => {
       if (lock === undefined) reject(error)

@@ -14,6 +14,8 @@ import { isLockName } from './layout.ts'
 export interface SocketLock {
   /** The name of the lock's file, which is unique to this holder. */
   readonly name: string
+  /** False if the file system cannot hold a socket, so that containers with another temporary directory miss the lock. */
+  readonly hasSocketInFolder: boolean
   /** Returns false once the lock is released, or its file is gone. */
   isHeld(): boolean
   /** Resolves with true if the lock's file is gone, and the directory has that of another process instead. */
@@ -70,8 +72,10 @@ async function tryLock(folder: string, mode: number): Promise<SocketLock | undef
   const path = `${base}/${name}`
   const server = net.createServer((socket) => socket.destroy()).unref()
   let isReleased = false
+  const hasSocketInFolder = await listen(server, path)
   const lock: SocketLock = {
     name,
+    hasSocketInFolder,
     isHeld: () => !isReleased && fs.existsSync(`${folder}/${name}`),
     async isTakenOver() {
       const names = await fs.promises.readdir(base).catch((): string[] => [])
@@ -90,7 +94,7 @@ async function tryLock(folder: string, mode: number): Promise<SocketLock | undef
     },
   }
   try {
-    if (await listen(server, path)) fs.chmodSync(path, mode)
+    if (hasSocketInFolder) fs.chmodSync(path, mode)
     else {
       // Some file systems cannot hold a socket. The socket then goes into the system's temporary directory, and an
       // empty file in the locked directory gives other processes its name.
