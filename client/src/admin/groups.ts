@@ -85,12 +85,15 @@ export function checkKeepsMarks({ keepsMarks }: GroupReset): void {
   throw new QuorateError('QUORATE_UNSUPPORTED', detail, { outcome: 'not-applied' })
 }
 
-/** Emits a process warning if the reset makes a connected consumer with a store repeat its database work. */
+/** Emits a process warning if the reset makes a consumer with a store repeat its database work, or may do so. */
 export function warnOfRepeatedWork(core: ClientCore, group: string, reset: GroupReset): void {
-  if (!reset.usesStore || reset.partitions.every(({ repeated }) => repeated === 0)) return
+  const { usesStore, partitions } = reset
+  if (usesStore === false || partitions.every(({ repeated }) => repeated === 0)) return
+  // The cluster cannot tell whether a group uses a store while no member is connected.
+  const who = usesStore ? `Group ${group} uses a store, and` : `If group ${group} uses a store,`
   core.environment.warn?.(
     'QUORATE_INVALID_ARGUMENT',
-    `Group ${group} uses a store, and resetGroup has made it repeat the database work of records that it had handled. Set keepMarks to true to skip such records, or to false if you want the work repeated.`,
+    `${who} resetGroup has made it repeat the database work of records that it had handled. Set keepMarks to true to skip such records, or to false if you want the work repeated.`,
   )
 }
 

@@ -128,3 +128,16 @@ test('a reset that repeats the work of a store emits a warning, unless keepMarks
   for (const options of quiet) expect(await countAfter(options)).toBe(0)
   expect(await countAfter({})).toBe(1)
 })
+
+test('a reset warns of repeated work while no member is connected, but not if the members have no store', async () => {
+  const scene = await backlogOf(1)
+  const consumer = await scene.client.consume(jobs, { group: 'g' }, () => {})
+  const reset = () => scene.client.admin.resetGroup('g', jobs, { to: 'earliest' })
+  await scene.settled()
+  await reset()
+  await scene.settled()
+  expect(scene.warnings).toEqual([])
+  await consumer.close()
+  await reset()
+  expect(scene.warnings).toEqual([expect.stringContaining('If group g uses a store, resetGroup')])
+})
