@@ -1,6 +1,8 @@
 // Rolling upgrades from each release to this checkout, while clients of both versions keep working. The upgraded nodes
 // also open their Kafka ports.
 
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { type Client, topic } from '@quorate/client'
 import { kafkaLevel, latestLevel } from '@quorate/node/limits/level'
 import { searchLevel } from '@quorate/protocol/private'
@@ -153,6 +155,15 @@ async function expectKafkaServed(cluster: PlannedCluster, client: Client): Promi
   await cluster.waitUntil('the Kafka group has no lag', hasNoLag)
 }
 
+async function awaitLatestLevel(cluster: PlannedCluster, client: Client): Promise<void> {
+  const isLatest = async () => (await client.admin.clusterStatus()).level === latestLevel
+  await cluster.waitUntil('the cluster has the latest level', isLatest)
+  // The nodes started below the feature level that allows this file, and must not need another restart to write it.
+  await cluster.waitUntil('every node has stored its options', () =>
+    cluster.nodes.every(({ data }) => existsSync(join(data, 'last-start'))),
+  )
+}
+
 // Guarantee 26.
 test.for(casesOfTier(releases, isNewest))(
   'a cluster of $commit is upgraded node by node under load, rolled back, and upgraded again: no send is refused, nothing is lost, repeated or reordered, and Kafka clients are served at the end',
@@ -205,8 +216,7 @@ test.for(casesOfTier(releases, isNewest))(
     await restartAll(cluster, client, () => upgraded(), ['n1', 'n2'])
     if (release.level < kafkaLevel) await expectKafkaRefused(cluster)
     await restartAll(cluster, client, () => upgraded(), ['n3'])
-    const isLatest = async () => (await level()).reached === latestLevel
-    await cluster.waitUntil('the cluster has the latest level', isLatest)
+    await awaitLatestLevel(cluster, client)
     const upgradedMs = performance.now()
     await cluster.waitUntil('records flow', () => load.ackedSince(upgradedMs) >= 50)
 
