@@ -118,8 +118,11 @@ export const recordAdapters = {
   },
 
   /**
-   * Returns the end of the log, whichever epoch is requested. Consumers send this request after a failover, to learn
-   * whether records that they have read were truncated, which never happens in quorate.
+   * Consumers send this request when a partition's leader changes, to learn whether records that they have read were
+   * truncated. That never happens in quorate, so they are told that their epoch has no end. A consumer that is beyond
+   * the end of the log has its position from elsewhere, such as a deleted topic with the same name. If it were told the
+   * end, it would continue there and skip all records. Instead its next fetch is out of range, and `auto.offset.reset`
+   * applies. Tools send no `currentLeaderEpoch`, and get the end of the log, whichever epoch they request.
    */
   *OffsetForLeaderEpoch(exchange, request) {
     const body = request.topics.flatMap(({ topic: name, partitions }) => {
@@ -129,13 +132,14 @@ export const recordAdapters = {
     const next = inOrder(yield* attempt(exchange, 'kafka-list-offsets', { body }), { offset: -1 })
     const topics = request.topics.map(({ topic, partitions }) => ({
       topic,
-      partitions: partitions.map(({ partition, leaderEpoch }) => {
+      partitions: partitions.map(({ partition, currentLeaderEpoch, leaderEpoch }) => {
         const { errorCode, offset } = next()
+        const isUnbounded = offset >= 0 && currentLeaderEpoch >= 0
         return {
           errorCode,
           partition,
           leaderEpoch: offset < 0 ? -1 : leaderEpoch,
-          endOffset: offset,
+          endOffset: isUnbounded ? Number.MAX_SAFE_INTEGER : offset,
         }
       }),
     }))

@@ -1,0 +1,31 @@
+// Tests the leader epochs that consumers bring along from a deleted topic or from another cluster.
+import { expect, onTestFinished, test } from 'vitest'
+import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
+import { batchOf } from '../node/client.ts'
+import { TestCluster } from '../node/cluster.ts'
+import { KafkaTestClient } from './support.ts'
+
+function start() {
+  const cluster = TestCluster.ready('kafka-leader-epochs', 1, { kafka: true })
+  onTestFinished(() => expect(cluster.defects).toEqual([]))
+  cluster.client('n1').create('t')
+  cluster.pass(200)
+  const kafka = new KafkaTestClient(cluster)
+  kafka.produce('t', batchOf({ values: ['a', 'b'] }))
+  const { topics } = kafka.request('Metadata', { topics: [{ name: 't' }] })
+  return { kafka, epoch: topics[0]!.partitions[0]!.leaderEpoch }
+}
+
+test('a position beyond the end is out of range, and is never reported as truncated', () => {
+  const { kafka, epoch } = start()
+  const position = 20
+  for (const leaderEpoch of [epoch - 1, epoch, epoch + 1]) {
+    const partitions = [{ partition: 0, currentLeaderEpoch: epoch, leaderEpoch }]
+    const { topics } = kafka.request('OffsetForLeaderEpoch', {
+      topics: [{ topic: 't', partitions }],
+    })
+    expect(topics[0]!.partitions).toMatchObject([{ errorCode: errors.NONE, leaderEpoch }])
+    expect(topics[0]!.partitions[0]!.endOffset).toBeGreaterThanOrEqual(position)
+  }
+  expect(kafka.fetch('t', [position])).toMatchObject([{ errorCode: errors.OFFSET_OUT_OF_RANGE }])
+})
