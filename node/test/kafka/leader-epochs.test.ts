@@ -29,3 +29,18 @@ test('a position beyond the end is out of range, and is never reported as trunca
   }
   expect(kafka.fetch('t', [position])).toMatchObject([{ errorCode: errors.OFFSET_OUT_OF_RANGE }])
 })
+
+test('a committed offset is returned without an epoch that its partition has not reached', () => {
+  const { kafka, epoch } = start()
+  kafka.request('FindCoordinator', { coordinatorKeys: ['g'] })
+  const readBack = (committedLeaderEpoch: number) => {
+    const partitions = [{ partitionIndex: 0, committedOffset: 1, committedLeaderEpoch }]
+    const topics = [{ name: 't', partitions }]
+    kafka.request('OffsetCommit', { groupId: 'g', memberId: '', topics })
+    return kafka.request('OffsetFetch', { groupId: 'g', topics: null }, 7).topics[0]!.partitions[0]
+  }
+  expect([epoch, epoch + 1].map(readBack)).toMatchObject([
+    { committedOffset: 1, committedLeaderEpoch: epoch },
+    { committedOffset: 1, committedLeaderEpoch: -1 },
+  ])
+})

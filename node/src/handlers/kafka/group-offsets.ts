@@ -207,13 +207,24 @@ function* handleFetch(
         return {
           partitionIndex: each.partition,
           committedOffset: offset,
-          committedLeaderEpoch: leaderEpoch,
+          committedLeaderEpoch: isReached(context, each, leaderEpoch) ? leaderEpoch : -1,
           metadata,
           errorCode: unstable.has(shardKey(each)) ? kafkaErrors.UNSTABLE_OFFSET_COMMIT : errorCode,
         }
       }),
     }),
   )
+}
+
+/**
+ * Returns true if the partition is known to have reached a leader epoch. A client can commit a higher one, from another
+ * cluster or from a deleted topic with the same name. A Java consumer that receives it ignores all metadata with a
+ * lower epoch, and so never finds the leader.
+ */
+function isReached({ cluster }: Context, partition: PartitionName, leaderEpoch: number): boolean {
+  const leader = cluster.leaders.current(partition)
+  // A term without a leader may come from an isolated candidate, and exceed the real leader's.
+  return leader?.node !== undefined && leaderEpoch <= leader.term
 }
 
 /**

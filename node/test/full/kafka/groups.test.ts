@@ -106,7 +106,7 @@ class Consumer {
     const topics = names.map((name) => ({
       name,
       partitions: [
-        { partitionIndex: 0, committedOffset, committedLeaderEpoch: 3, committedMetadata },
+        { partitionIndex: 0, committedOffset, committedLeaderEpoch: 1, committedMetadata },
       ],
     }))
     return this.client.ask('OffsetCommit', { ...this, topics })
@@ -166,7 +166,7 @@ describe('on one node', () => {
       expect(consumer.sync(others).assignment).toEqual(assignment)
       expect(consumer.commit(2 ** 40, ['orders'], 'note')).toEqual([0])
       expect(consumer.fetch().topics[0]?.partitions).toMatchObject([
-        { committedOffset: 2 ** 40, committedLeaderEpoch: 3, metadata: 'note' },
+        { committedOffset: 2 ** 40, committedLeaderEpoch: 1, metadata: 'note' },
       ])
       const member = {
         clientId: 'test',
