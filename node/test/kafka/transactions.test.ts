@@ -1,6 +1,6 @@
 // Tests Kafka transactions through the Kafka door of a simulated node. Guarantees 84, 85 and 86.
 
-import { emptyChunks, readBatchHeader, validateBatch } from '@quorate/protocol'
+import { chunksOf, emptyChunks, readBatchHeader, validateBatch } from '@quorate/protocol'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Login } from '../access/rights-rig.ts'
 import { batchOf } from '../node/client.ts'
@@ -56,6 +56,40 @@ describe('a transaction', () => {
     brokers.coordinator().request('OffsetCommit', reset)
     expect([producer.end('commit'), brokers.committed()]).toEqual(['NONE', 2])
   })
+
+  test.each(['OffsetDelete', 'DeleteGroups', 'group rm'])(
+    'does not bring back an offset that %s has removed, also after a restart',
+    (removal) => {
+      const { cluster, brokers, native, producer } = start()
+      const begin = () => {
+        producer.send(0, 'a')
+        expect([producer.addOffsets(), producer.offset(7)]).toEqual(['NONE', 'NONE'])
+      }
+      const end = () => producer.end('commit')
+      begin()
+      expect([end(), brokers.committed()]).toEqual(['NONE', 7])
+      begin()
+      const topics = [{ name: brokers.topic, partitions: [{ partitionIndex: 0 }] }]
+      producer.control.request('TxnOffsetCommit', {
+        ...producer.identity,
+        groupId: 'other',
+        topics: [{ name: brokers.topic, partitions: [{ partitionIndex: 0, committedOffset: 5 }] }],
+      })
+      if (removal === 'group rm')
+        native.wait(native.ask('$Q.1.group-delete.g', chunksOf(Buffer.from('{}'))))
+      else if (removal === 'DeleteGroups') producer.control.request(removal, { groupNames: ['g'] })
+      else producer.control.request('OffsetDelete', { groupId: 'g', topics })
+      expect(brokers.committed()).toBe(-1)
+      cluster.stop('n1')
+      cluster.start('n1')
+      cluster.pass(3000)
+      producer.control = brokers.coordinator()
+      expect([end(), end()]).toEqual(['COORDINATOR_LOAD_IN_PROGRESS', 'NONE'])
+      expect([brokers.committed(), brokers.values()]).toEqual([-1, ['a', 'a']])
+      const other = producer.control.request('OffsetFetch', { groupId: 'other', topics: null }, 7)
+      expect(other.topics[0]!.partitions).toMatchObject([{ committedOffset: 5 }])
+    },
+  )
 
   test('holds a repeated batch once, and answers with provisional offsets', () => {
     const { brokers, producer } = start()

@@ -76,12 +76,21 @@ function* tryMirror(context: AtCoordinator, name: string): Task {
   }
 }
 
+/** Deletes an empty group with its offsets, including those in open transactions. Returns a Kafka error code. */
+export function deleteAtCoordinator(context: Needs<'kafka'>, name: string): Task<number> {
+  return askCoordinator(context, (groups, transactions) => {
+    const errorCode = groups.delete(name)
+    if (errorCode !== kafkaErrors.NON_EMPTY_GROUP) transactions.withdraw(name)
+    return errorCode
+  })
+}
+
 const deleteMethod: PeerMethod<{ readonly name: string }, object, AtCoordinator> = {
   name: 'kafka-group-delete',
   request: s.inline({ name: s.text }),
   reply: s.inline({}),
   serve: servedBy(function* (context, { name }) {
-    const code = yield* askCoordinator(context, (groups) => groups.delete(name))
+    const code = yield* deleteAtCoordinator(context, name)
     if (code === kafkaErrors.NON_EMPTY_GROUP) throw inUse(name)
     return {}
   }),

@@ -272,7 +272,7 @@ function* handleDelete(
   if (protocolOf(context, group) === 'native')
     throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
   const topics = yield* resolve(context, request, 'describe', request.body)
-  const emptied = yield* askCoordinator(context, (groups) => {
+  const emptied = yield* askCoordinator(context, (groups, transactions) => {
     const found = groups.describe(group)
     if (found === undefined) return new QuorateError('QUORATE_UNKNOWN_GROUP')
     if (found.members.length > 0 && found.protocolType !== 'consumer')
@@ -280,6 +280,7 @@ function* handleDelete(
     const subscribed = subscribedTopics(groups.membersOf(group))
     for (const each of withoutError(topics.filter(({ name }) => subscribed?.has(name) ?? true)))
       each.errorCode = kafkaErrors.GROUP_SUBSCRIBED_TO_TOPIC
+    transactions.withdraw(group, withoutError(topics))
     return groups.deleteOffsets(group, withoutError(topics))
   })
   if (emptied instanceof QuorateError) throw emptied

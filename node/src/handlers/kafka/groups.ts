@@ -18,6 +18,7 @@ import {
   localCoordinator,
   whileCoordinating,
 } from './coordinator.ts'
+import { deleteAtCoordinator } from './group-admin.ts'
 import { brokerOf } from './metadata.ts'
 import { nativeGroupNames, protocolOf, unregisterKafkaGroup } from './registration.ts'
 
@@ -99,7 +100,7 @@ function* handleDelete(
 ): ReplyTask<'kafka-delete-group'> {
   const protocol = protocolOf(context, group)
   if (protocol === 'native') throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
-  const errorCode = yield* askCoordinator(context, (groups) => groups.delete(group))
+  const errorCode = yield* deleteAtCoordinator(context, group)
   if (errorCode === kafkaErrors.NON_EMPTY_GROUP) throw new QuorateError('QUORATE_GROUP_IN_USE')
   // Report an unknown group only if the metadata does not have it either. An interrupted deletion leaves a group
   // registered but unknown to the coordinator, and this request then completes that deletion.

@@ -224,6 +224,33 @@ export class TransactionDirectory {
     }
   }
 
+  /**
+   * Removes a group's offsets from all open transactions, so that a commit does not bring back offsets that were just
+   * deleted. If `partitions` is given, only the offsets of those partitions are removed.
+   */
+  withdraw(group: string, partitions?: readonly PartitionName[]): void {
+    const keys = partitions && new Set(partitions.map(shardKey))
+    for (const name of [...(this.#pending.get(group) ?? [])]) {
+      const row = required(this.#host.stored.get(name), 'an open transaction has a row')
+      const open = required(row.open, 'pending offsets have a transaction')
+      const offsets = open.offsets.filter(
+        (each) => each.group !== group || keys?.has(shardKey(each.committed)) === false,
+      )
+      if (offsets.length === open.offsets.length) continue
+      // No change removes single offsets, so one entry clears the transaction's contents and adds the rest again.
+      const contents = { ...open, offsets }
+      this.#host.log(
+        [
+          { kind: 'transactional-id', change: { kind: 'set', name, state: row.state } },
+          { kind: 'transactional-id', change: { kind: 'add', name, contents } },
+        ],
+        stringBytes(name, name) + idStateBytes(row.state) + contentsBytes(contents),
+      )
+      this.#unindex(name, open)
+      this.#index(name, contents)
+    }
+  }
+
   /** Handles EndTxn. Without an open transaction, it succeeds if it repeats the last outcome. */
   end(sender: ProducerOnConnection, commits: boolean): ReleasingOutcome {
     const row = this.#rowOf(sender)
@@ -363,6 +390,10 @@ export class TransactionDirectory {
       [...decision, { kind: 'transactional-id', change: { kind: 'set', name, state } }],
       stringBytes(name) + idStateBytes(state) + (open ? contentsBytes(open) : 0),
     )
+    this.#unindex(name, open)
+  }
+
+  #unindex(name: string, open: TransactionContents | undefined): void {
     this.#deadlines.delete(name)
     for (const { group } of open?.offsets ?? []) {
       const names = this.#pending.get(group)
