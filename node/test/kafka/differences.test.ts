@@ -59,6 +59,25 @@ test("a Kafka group's lag counts towards maxBacklog, and the producer gets a ret
   expect(kafka.produce('t', batch())).toMatchObject({ errorCode: errors.NONE, baseOffset: 2 })
 })
 
+test.each([1, 7, 8])(
+  'a consumer without a group id finds no offsets with version %i of OffsetFetch, and cannot commit',
+  (version) => {
+    const { kafka } = start()
+    kafka.request('FindCoordinator', { coordinatorKeys: [''] })
+    const partitions = [{ partitionIndex: 0, committedOffset: 1 }]
+    const commit = { groupId: '', memberId: '', topics: [{ name: 't', partitions }] }
+    expect(kafka.request('OffsetCommit', commit).topics[0]!.partitions).toMatchObject([
+      { errorCode: errors.INVALID_GROUP_ID },
+    ])
+    const asked = { groupId: '', topics: [{ name: 't', partitionIndexes: [0] }] }
+    const response = kafka.request('OffsetFetch', { ...asked, groups: [asked] }, version)
+    expect(response.groups[0] ?? response).toMatchObject({
+      errorCode: errors.NONE,
+      topics: [{ name: 't', partitions: [{ committedOffset: -1, errorCode: errors.NONE }] }],
+    })
+  },
+)
+
 test('the metrics of a topic count the records of Kafka producers', () => {
   const { cluster, kafka } = start()
   kafka.produce('t', batch())

@@ -91,6 +91,12 @@ function* fetchOffsets(
       name,
       partitions: Array.from(indexes, (partitionIndex) => ({ partitionIndex })),
     }))
+  // Java consumers before 2.2 use the empty name if they have no `group.id`, and cannot read at all after an error here.
+  // No group has that name, so it has no offsets.
+  if (group === '') {
+    const none = { committedOffset: -1, metadata: '', errorCode: NONE }
+    return { groupId: group, errorCode: NONE, topics: withEach(topics ?? [], none) }
+  }
   const outcome = yield* attempt(exchange, 'kafka-fetch-offsets', {
     group,
     body: { topics, requireStable },
