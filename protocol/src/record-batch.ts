@@ -104,8 +104,8 @@ function parseHeader(bytes: Uint8Array): BatchHeader {
     attributes,
     compression: compressionOfNumber(attributes & compressionMask),
     lastOffsetDelta: view.getInt32(at.lastOffsetDelta),
-    baseTimestampMs: int64(view, at.baseTimestamp),
-    maxTimestampMs: int64(view, at.maxTimestamp),
+    baseTimestampMs: timestamp(view, at.baseTimestamp),
+    maxTimestampMs: timestamp(view, at.maxTimestamp),
     producerId: int64(view, at.producerId),
     producerEpoch: view.getInt16(at.producerEpoch),
     baseSequence: view.getInt32(at.baseSequence),
@@ -121,6 +121,16 @@ function parseHeader(bytes: Uint8Array): BatchHeader {
     throw corrupt('offset above 2^53 - 1')
   }
   return header
+}
+
+function timestamp(view: DataView, position: number): number {
+  try {
+    return readInt64(view, position)
+  } catch {
+    // The value is rounded, which is enough to recognize its unit.
+    const value = view.getInt32(position) * 2 ** 32 + view.getUint32(position + 4)
+    throw corrupt(`the timestamp ${value} is out of range; give it in milliseconds since 1970`)
+  }
 }
 
 function int64(view: DataView, position: number): number {

@@ -1,10 +1,11 @@
 // Checks how a node treats the Kafka features that it refuses or ignores, and how its own features appear to Kafka clients.
-import { chunksOf, decodeBatch } from '@quorate/protocol'
+import { chunksOf, decodeBatch, viewOf } from '@quorate/protocol'
 import { expect, onTestFinished, test } from 'vitest'
 import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
 import { readRequest } from '../../src/doors/kafka/wire/reader.ts'
 import { batchOf } from '../node/client.ts'
 import { TestCluster } from '../node/cluster.ts'
+import { kafkaBatch, withAttributes } from './batches.ts'
 import { KafkaTestClient } from './support.ts'
 
 const batch = () => batchOf({ values: ['a', 'b'] })
@@ -77,6 +78,16 @@ test.each([1, 7, 8])(
     })
   },
 )
+
+test.each([27, 35])('the refusal of a timestamp in nanoseconds at byte %i says why', (position) => {
+  const { kafka } = start()
+  const bytes = kafkaBatch([{ value: 'a' }])
+  viewOf(bytes).setBigInt64(position, 1_800_000_000_000_000_000n)
+  expect(kafka.produce('t', chunksOf(withAttributes(bytes, 0)))).toMatchObject({
+    errorCode: errors.INVALID_RECORD,
+    errorMessage: expect.stringMatching(/timestamp 1800000000000000000 .* milliseconds/),
+  })
+})
 
 test('the metrics of a topic count the records of Kafka producers', () => {
   const { cluster, kafka } = start()
