@@ -225,8 +225,13 @@ function awaitingRetry(facts: GroupFacts): Finding | undefined {
   })
 }
 
-function filterAdvice({ group }: GroupFacts): string {
-  return `if some of these records are meant for this group, compare the filter ${JSON.stringify(group.filter)} with their headers, and note that case matters. Filtered records are not delivered later`
+function filterAdvice(facts: GroupFacts): string {
+  const { group, sums } = facts
+  const parked =
+    sums.parked > 0
+      ? `, but records that match a protected earlier filter are parked instead. The group has ${counted(sums.parked, 'parked record')}; deliver parked records with ${inline(replayParked(facts))}, which ignores filters`
+      : ''
+  return `if some of these records are meant for this group, compare the filter ${JSON.stringify(group.filter)} with their headers, and note that case matters. Filtered records are not delivered later${parked}`
 }
 
 /** Reports a filter that has never matched, as far as is known. A filter that matches rarely may be intentional. */

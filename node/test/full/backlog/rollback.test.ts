@@ -68,6 +68,18 @@ test('the protection outlasts its ten minutes until the backlog of that time is 
   expect((await scene.group()).protectedFilters).toBeUndefined()
 })
 
+test('doctor points to the parked records if the whole backlog matches only the replaced filter', async () => {
+  const scene = await sceneOf()
+  await (await scene.member('new', both)).close()
+  await sendWith(scene, range(60), () => inTurn(1))
+  await scene.member('old', eu)
+  await scene.settled()
+  await scene.cluster.advance('5s')
+  const [diagnosis] = await scene.client.admin.diagnose('g')
+  expect(diagnosis?.cause).toContain('the filter matched none')
+  expect(diagnosis?.advice).toMatch(/60 parked records.*quorate park replay g/)
+})
+
 test('a topic that appeared while no member of a pattern ran is protected too', async () => {
   const { client, cluster } = await sceneOf()
   const consume = (options: object) =>
