@@ -172,6 +172,22 @@ test('a running pass stops when a group starts among the survivors', () => {
   expect(coldOf(member.drain())).toEqual(cold)
 })
 
+test('doctor does not advise forwarding the records of a group that joined during the first pass', () => {
+  const rig = new GroupRig({}, { topic: { cleanupPolicy: 'compact', segmentMs: 1000 } })
+  rig.call('group-delete')
+  for (let round = 0; round < 5; round += 1) rig.send(hotKeys, padding)
+  const refusing = vi.spyOn(Storage.prototype, 'writable').mockReturnValue('QUORATE_OVERLOADED')
+  onTestFinished(() => refusing.mockRestore())
+  rig.cluster.pass(17_000)
+  rig.call('join', { topic: 'jobs' })
+  refusing.mockRestore()
+  rig.cluster.pass(12_000)
+  const [first] = rig.any().call('diagnose', undefined, { name: 'g' }).diagnoses
+  const held = [first, ...first.also].find(({ verdict }) => verdict === 'retention-held')
+  expect(JSON.stringify(held)).not.toContain('group forward')
+  expect(held.advice).toContain('catch up')
+})
+
 test.each([
   ['keep', cold, 0],
   ['expire', [], 14],

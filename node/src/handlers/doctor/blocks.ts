@@ -149,6 +149,15 @@ export function retentionHeld(facts: GroupFacts): Finding | undefined {
       look: command('park ls', group.name),
     })
   }
+  // A group that joins during a pass of compaction keeps the segments that the pass has covered. Forwarding would take
+  // keys out of the table that the group is loading.
+  if (topic.config.cleanupPolicy === 'compact') {
+    return finding('retention-held', {
+      cause: `unsettled records keep ${roughSizeText(sums.heldBytes)} of log that compaction would delete`,
+      advice: 'let the group catch up, or remove it if you no longer need it',
+      look: command('group describe', group.name),
+    })
+  }
   const ageSeconds = isByAge ? Math.floor(retentionMs / 1000) : undefined
   return finding('retention-held', {
     cause: `unsettled records keep ${held}`,

@@ -105,7 +105,7 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
   'retention-held': row(
     'D14',
     'Unsettled or parked records keep retention from deleting old parts of the log.',
-    'Run `group forward` for unsettled records, or `park replay` for parked ones.',
+    'Run `group forward` for unsettled records, or `park replay` for parked ones. On a compacted topic, let the group catch up instead of forwarding.',
   ),
   'settings-conflict': row(
     'D19',
