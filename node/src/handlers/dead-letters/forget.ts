@@ -32,14 +32,14 @@ const forgetSchema = s.inline({
   from: s.integer,
   dryRun: s.flag,
   /**
-   * Which dead letters to keep, from feature level 8 on: those below the targets, or also those whose records have
-   * expired or do not match the group's filter. The latter must be read from the log.
+   * Which dead letters to keep, from feature level 8 on. `undeliverable` keeps those below the targets, and those whose
+   * records have expired or do not match the group's filter. The latter must be read from the log. `all` only counts.
    */
-  keeps: s.optional(s.oneOf('below', 'undeliverable')),
+  keeps: s.optional(s.oneOf('all', 'undeliverable')),
 })
 /**
  * The reply to one step of the discard. For each partition, `skipped` counts the dead letters whose records the group
- * will not receive again. They were discarded unless the request has set `keeps`.
+ * will not receive again, or may not. They were discarded unless the request has set `keeps`.
  */
 const forgottenSchema = s.inline({
   skipped: s.list(s.integer),
@@ -68,7 +68,7 @@ export const forgetMethod: PeerMethod<ValueOf<typeof forgetSchema>, Forgotten, C
     const toRead = keeps === 'undeliverable' ? meant.filter((letter) => !isBelow(letter)) : []
     const { chosen, unread: next = rest } = yield* undeliverable(context, index, toRead)
     const judged = meant.filter(({ offset }) => offset < (next ?? Number.POSITIVE_INFINITY))
-    const skipped = new Set([...judged.filter(isBelow), ...chosen])
+    const skipped = new Set(keeps === 'all' ? judged : [...judged.filter(isBelow), ...chosen])
     const discarded = keeps ? judged.filter((letter) => !skipped.has(letter)) : judged
     if (!dryRun) {
       const offsets = new Set([...skipped].map(({ offset }) => offset))
@@ -106,7 +106,7 @@ interface ForgetOptions {
   readonly keepsSetAside: boolean
   /**
    * How long dead letters may be read, so that a reset with very many of them still meets its deadline. After that time,
-   * all records from the new offset on are taken to be deliverable.
+   * all remaining dead letters are kept, because discarding one that the group cannot receive again would lose it.
    */
   readonly readMs: number
 }
@@ -132,7 +132,7 @@ export function* forgetDeadLetters(
   const reading = yield* deadlineIn(readMs)
   function* step(from: number): Task<Forgotten> {
     const deadline = yield* deadlineIn(limits.groupStartWaitMs)
-    const keeps = reading.leftMs() > 0 ? ('undeliverable' as const) : ('below' as const)
+    const keeps = reading.leftMs() > 0 ? ('undeliverable' as const) : ('all' as const)
     const request = { ...wanted, from, ...(keepsSetAside && { keeps }) }
     for (;;) {
       const outcome = yield* callIndexLeader(context, forgetMethod, request)

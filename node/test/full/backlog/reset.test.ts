@@ -4,6 +4,7 @@ import { type SendOptions, sqliteStore, TerminalError } from '@quorate/client'
 import { expect, test, vi } from 'vitest'
 import { limits } from '../../../src/limits/limits.ts'
 import { Mover } from '../../../src/partition/dead-letters/mover.ts'
+import { BatchReader } from '../../../src/partition/leader/log-reads.ts'
 import { backlogOf, countsOf, sendWith, statesOf } from '../../backlog/support/backlog.ts'
 import { jobs, numbersOf, range, type Scene, sceneOf } from '../../consuming/support/scene.ts'
 
@@ -11,8 +12,8 @@ const inRegion = (region: string): SendOptions => ({ headers: { region } })
 const toOffset = (offset: number) => ({ to: { offsets: { 0: offset } } })
 
 /** Makes dead letters of all unsettled records. */
-async function bury(scene: Scene): Promise<void> {
-  const member = await scene.member('broken', {}, () => {
+async function bury(scene: Scene, name = 'broken'): Promise<void> {
+  const member = await scene.member(name, {}, () => {
     throw new TerminalError('no')
   })
   await scene.settled()
@@ -102,6 +103,32 @@ test('records that a reset cannot deliver, because of their ttl or the filter, s
   await admin.replayDeadLetters('g')
   await admin.replayParked('g')
   expect(await handledBy(scene, eu)).toEqual([0, 1, 3, 4])
+})
+
+// Guarantee 57.
+test('a reset that has no time to read all dead letters keeps the unread ones', async () => {
+  const scene = await sceneOf()
+  const { admin } = scene.client
+  await (await scene.member('first')).close()
+  await sendWith(scene, range(8), (number) => (number % 2 === 0 ? { ttl: '1m' } : {}))
+  await bury(scene)
+  await scene.cluster.advance('2m')
+  // Each read is so slow that a step of the reset judges only one dead letter.
+  const { each } = BatchReader.prototype
+  const slow = vi.spyOn(BatchReader.prototype, 'each').mockImplementation(function (
+    this: BatchReader,
+    ...given
+  ) {
+    void scene.cluster.advance('1s').then(() => each.apply(this, given))
+  })
+  const { kept } = await admin.resetGroup('g', jobs, { to: 'earliest' })
+  slow.mockRestore()
+  // Of the records that have not expired, the reset has read only 1, and has discarded its dead letter.
+  expect(kept).toEqual({ deadLetters: 7, parked: 0 })
+  // The odd records fail again, so 3, 5 and 7 then have two dead letters each.
+  await bury(scene, 'still-broken')
+  expect(await admin.replayDeadLetters('g')).toEqual({ count: 11 })
+  expect(await handledBy(scene)).toEqual([0, 1, 2, 3, 3, 4, 5, 5, 6, 7, 7])
 })
 
 test('a replayed record is still delivered in spite of its ttl after a reset', async () => {
