@@ -4,6 +4,7 @@ import asyncio
 import functools
 import gc
 import json
+import os
 import weakref
 
 import pytest
@@ -147,3 +148,18 @@ def test_worker_recovers_from_a_dropped_connection_of_django(client, topic, tmp_
         client.send(topic, value, key="k")
     output = output_of(DJANGO, topic, str(tmp_path / "db"), style)
     assert json.loads(output.splitlines()[-1]) == [[1, 1], [2, 1], [2, 2]]
+
+
+@pytest.mark.parametrize("is_variable", [False, True])
+def test_relative_credentials_outlast_the_working_directory(kind, topic, tmp_path, monkeypatch, is_variable):
+    """HEPData/hepdata#319."""
+    path, seen = os.path.relpath(os.environ["QUORATE_CREDENTIALS"]), []
+    if is_variable:
+        monkeypatch.setenv("QUORATE_CREDENTIALS", path)
+    with kind(credentials=None if is_variable else path) as client:
+        monkeypatch.chdir(tmp_path)
+        tmp_path.rmdir()
+        client.send(topic, 1)
+        with working(client, topic, seen.append):
+            until(lambda: seen)
+    assert lag(topic) == 0

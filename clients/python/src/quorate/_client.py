@@ -43,7 +43,9 @@ class Client:
         self, servers: Servers = None, *, credentials: CredentialsPath = None, timeout: float | timedelta = 30
     ) -> None:
         self._servers, self._credentials, self._timeout = servers, credentials, seconds("timeout", timeout)
-        self._create()  # This reports wrong arguments now instead of at the first call.
+        nodes = self._create().nodes  # This reports wrong arguments now instead of at the first call.
+        if nodes.credentials != (credentials or os.environ.get("QUORATE_CREDENTIALS")):
+            self._credentials = nodes.credentials  # A relative path keeps the meaning that it has now.
         self._by_process: dict[int, OfProcess] = {}
         self._is_closing = False
 

@@ -23,7 +23,7 @@ class Keeper:
     """The process starts with the first message. A worker whose keeper cannot start or has died works without one."""
 
     def __init__(self, nodes: Nodes, timeout: float) -> None:
-        credentials = os.path.abspath(nodes.credentials) if nodes.credentials else ""
+        credentials = os.fspath(nodes.credentials or "")
         self._arguments = [str(os.getpid()), str(timeout), ",".join(nodes.urls), credentials]
         self._process: subprocess.Popen[bytes] | None = None
         self._pipe: int | None = None

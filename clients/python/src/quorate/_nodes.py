@@ -36,6 +36,9 @@ class Nodes:
     def __init__(self, servers: Servers, credentials: CredentialsPath, transport: Transport) -> None:
         self.credentials = credentials or os.environ.get("QUORATE_CREDENTIALS")
         self._login = read_login(self.credentials)
+        if self.credentials and not os.path.isabs(self.credentials):
+            # The file is read again later, when the program may have changed its working directory.
+            self.credentials = os.path.join(os.getcwd(), self.credentials)
         self.urls = node_urls(servers, self._login)
         self._nodes = [Node(url) for url in self.urls]
         self.transport = transport
