@@ -4,6 +4,7 @@ import asyncio
 import functools
 import gc
 import json
+import logging
 import os
 import weakref
 
@@ -54,7 +55,7 @@ def test_any_exception_fails_only_its_own_message(kind, topic):
 
 def test_failed_handler_frees_its_memory_at_once(kind, topic, monkeypatch):
     """agronholm/apscheduler#235. A reference cycle would keep the handler's variables until a full collection."""
-    monkeypatch.setattr("quorate._errors.log.disabled", True)  # pytest keeps log records, and their tracebacks.
+    monkeypatch.setattr("quorate._errors.log.logger.disabled", True)  # pytest keeps log records with their tracebacks.
     references = []
 
     def handle(_):
@@ -163,3 +164,21 @@ def test_relative_credentials_outlast_the_working_directory(kind, topic, tmp_pat
         with working(client, topic, seen.append):
             until(lambda: seen)
     assert lag(topic) == 0
+
+
+def test_log_handler_that_raises_does_not_end_the_worker(kind, topic, monkeypatch, capsys):
+    """celery/celery#222, with a mail server that refuses the connection."""
+    places = []
+
+    class Mail(logging.Handler):
+        def emit(self, record):
+            places.append(record.filename)
+            raise ConnectionRefusedError("no mail server")
+
+    monkeypatch.setattr(logging.getLogger("quorate"), "handlers", [Mail(logging.ERROR)])
+    with kind() as client, working(client, topic, lambda _: 1 / 0, settings=TWO_ATTEMPTS):
+        client.send(topic, 1, key="k")
+        until(lambda: len(places) == 2 and dead_letters(topic))
+    assert "ZeroDivisionError" in dead_letters(topic)["k"]["error"]
+    assert "no mail server" in capsys.readouterr().err
+    assert places == ["_leases.py"] * 2

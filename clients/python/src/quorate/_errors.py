@@ -1,12 +1,26 @@
 """The error that the client raises, the errors with which a handler decides about its message, and the logger."""
 
 import logging
+import traceback
+from contextlib import suppress
 from datetime import timedelta
 from typing import Any, Literal
 
 Outcome = Literal["not-applied", "unknown", "none"]
 
-log = logging.getLogger("quorate")
+
+class _GuardedLog(logging.LoggerAdapter[logging.Logger]):
+    """Prints the exception of a log handler or a filter, which `logging` would raise in the middle of a worker's step."""
+
+    def log(self, level: int, msg: object, *args: object, **options: Any) -> None:
+        try:
+            self.logger.log(level, msg, *args, stacklevel=2, **options)
+        except Exception:
+            with suppress(Exception):  # Standard error may be what has failed.
+                traceback.print_exc()
+
+
+log = _GuardedLog(logging.getLogger("quorate"))
 
 
 class _Portable(Exception):

@@ -23,7 +23,7 @@ class Extender:
         parent, package = os.path.split(os.path.dirname(__file__))
         sys.path.append(parent)
         self._drive = import_module(f"{package}._blocking").drive
-        import_module(f"{package}._errors").log.disabled = True  # The worker reports a lease that is lost.
+        import_module(f"{package}._errors").log.logger.disabled = True  # The worker reports a lease that is lost.
         nodes, transport = import_module(f"{package}._nodes"), import_module(f"{package}._socket_transport")
         self._nodes, self._segment = nodes.Nodes(servers, credentials, transport.SocketTransport()), nodes.segment
         self._threads = ThreadPoolExecutor(THREADS)
