@@ -6,10 +6,11 @@ import gc
 import json
 import logging
 import os
+import threading
 import weakref
 
 import pytest
-from support import TWO_ATTEMPTS, dead_letters, lag, new_topic, output_of, stored, until, working
+from support import TWO_ATTEMPTS, WAIT_SECONDS, dead_letters, lag, new_topic, output_of, stored, until, working
 
 ONE_ATTEMPT = {"retry": {"attempts": 1}}
 
@@ -182,3 +183,21 @@ def test_log_handler_that_raises_does_not_end_the_worker(kind, topic, monkeypatc
     assert "ZeroDivisionError" in dead_letters(topic)["k"]["error"]
     assert "no mail server" in capsys.readouterr().err
     assert places == ["_leases.py"] * 2
+
+
+def test_slow_log_of_a_failure_delays_no_other_message(client, topic, monkeypatch):
+    """celery/celery#222, with a mail server that does not answer."""
+    is_logging, release = threading.Event(), threading.Event()
+
+    class Mail(logging.Handler):
+        def emit(self, _):
+            is_logging.set()
+            release.wait(2 * WAIT_SECONDS)
+
+    monkeypatch.setattr(logging.getLogger("quorate"), "handlers", [Mail(logging.ERROR)])
+    with working(client, topic, lambda message: 1 / message.value, settings=ONE_ATTEMPT):
+        client.send(topic, 0)
+        until(is_logging.is_set)
+        client.send(topic, 1)
+        until(lambda: lag(topic) == 0)
+        release.set()

@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+from collections.abc import Callable
 
 from ._django import close_old_async_connections
 from ._records import Message
@@ -25,6 +26,9 @@ class AsyncioTasks:
 
     def call(self, handler: Handler, message: Message) -> "TaskCall":
         return TaskCall(handler, message)
+
+    async def run_blocking(self, function: Callable[[], None]) -> None:
+        function()
 
     async def wait(self) -> None:
         await self._woken.wait()

@@ -45,5 +45,6 @@ def drive(coroutine: Coroutine[Any, Any, Result], lock: "Lock | None" = None) ->
             resume, outcome = coroutine.send, call()
         except BaseException as error:
             resume, outcome = coroutine.throw, error
+        del call  # Its arguments may include an exception whose traceback leads to this frame.
         if lock:
             lock.acquire()

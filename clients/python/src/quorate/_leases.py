@@ -94,15 +94,6 @@ class Leases:
         self._release(lease)
 
     def fail(self, lease: Lease, error: BaseException) -> None:
-        result = (
-            "so the message becomes a dead letter"
-            if is_terminal(error)
-            else "and the message is retried if attempts remain"
-        )
-        details = (type(error), error, error.__traceback__)
-        log.error(
-            "the handler of %s has failed in attempt %d, %s", lease.message_id, lease.attempt, result, exc_info=details
-        )
         if not lease.has_ended:
             lease.has_ended = True
             self._tasks.start(self._report(lease, error))
@@ -135,3 +126,15 @@ class Leases:
     def _release(self, *leases: Lease) -> None:
         self.held.difference_update(leases)
         self._on_release()
+
+
+def log_failure(lease: Lease, error: BaseException) -> None:
+    result = (
+        "so the message becomes a dead letter"
+        if is_terminal(error)
+        else "and the message is retried if attempts remain"
+    )
+    details = (type(error), error, error.__traceback__)
+    log.error(
+        "the handler of %s has failed in attempt %d, %s", lease.message_id, lease.attempt, result, exc_info=details
+    )

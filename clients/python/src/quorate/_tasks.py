@@ -32,6 +32,9 @@ class Tasks(Protocol):
 
     def call(self, handler: Handler, message: Message) -> HandlerCall: ...
 
+    async def run_blocking(self, function: Callable[[], None]) -> None:
+        """Calls a function in the job's own thread. Jobs that have other threads run in the meantime."""
+
     async def wait(self) -> None:
         """Waits for `wake`, or returns earlier. Raises the exception of a job that has crashed."""
 

@@ -48,6 +48,9 @@ class ThreadTasks:
     def call(self, handler: Handler, message: Message) -> "ThreadCall":
         return ThreadCall(self._context.copy(), handler, message)
 
+    async def run_blocking(self, function: Callable[[], None]) -> None:
+        await blocking(function)
+
     async def wait(self) -> None:
         await blocking(self._wakes.get)
         if self._crash:

@@ -11,13 +11,14 @@ from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import partial
 from time import monotonic
 from typing import Any, TypedDict
 
 from ._config import seconds
 from ._errors import QuorateError, TerminalError, invalid, log
 from ._keeper import Keeper
-from ._leases import BATCH_MAX, Lease, Leases
+from ._leases import BATCH_MAX, Lease, Leases, log_failure
 from ._nodes import Nodes, segment
 from ._records import Codec, check_options, message_of, text
 from ._tasks import Handler, HandlerCall, Tasks
@@ -169,7 +170,14 @@ class Worker:
 
     def _time_out(self, lease: Lease, culprit: str) -> None:
         problem = f"{culprit} did not finish within {self._timeout} s"
-        self._leases.fail(lease, QuorateError("QUORATE_HANDLER_TIMEOUT", problem))
+        error = QuorateError("QUORATE_HANDLER_TIMEOUT", problem)
+        log_failure(lease, error)
+        self._leases.fail(lease, error)
+
+    async def _fail(self, lease: Lease, error: BaseException) -> None:
+        self._leases.fail(lease, error)
+        # A log handler may send an email for each error, and the other messages must not wait for that.
+        await self._tasks.run_blocking(partial(log_failure, lease, error))
 
     async def _receive(self) -> None:
         if self._order is None:
@@ -246,7 +254,7 @@ class Worker:
             value = await self._nodes.call(f"GET {lease.path}/value", None) if "large" in fields else None
             call = self._tasks.call(self._handler, message_of(fields, value, self._codec))
         except (QuorateError, TerminalError) as error:
-            return self._leases.fail(lease, error)
+            return await self._fail(lease, error)
         if lease.has_ended:
             return
         lease.has_started = True
@@ -258,7 +266,7 @@ class Worker:
         self._mean_seconds = 0.9 * (self._mean_seconds or taken) + 0.1 * taken
         if call.error is not None:
             if not (has_timed_out and isinstance(call.error, asyncio.CancelledError)):
-                self._leases.fail(lease, call.error)
+                await self._fail(lease, call.error)
             # The error's traceback refers to the call. That cycle would keep all variables of the handler in memory.
             call.error = None
         elif not lease.has_ended:
