@@ -174,3 +174,17 @@ class Forwarder(BaseHTTPRequestHandler):
 def refusal(status, code, message="refused"):
     error = {"code": code, "message": message, "retriable": False, "outcome": "not-applied"}
     return lambda _: (status, {"error": error})
+
+
+def prefetch_two(proxy, topic):
+    """Makes the next reply hold the messages a and b, even if the worker asks for one."""
+
+    def receive(_):
+        del proxy.rules["/receive"]
+        messages = []
+        while len(messages) < 2:
+            messages += admin("POST", f"/groups/{topic}/topics/{topic}/receive", {"waitMs": 100})["messages"]
+        return 200, {"messages": sorted(messages, key=lambda each: each["key"])}
+
+    admin("POST", f"/topics/{topic}/records/batch", {"records": [{"key": key, "valueJson": 1} for key in "ab"]})
+    proxy.rules["/receive"] = receive

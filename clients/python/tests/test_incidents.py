@@ -8,9 +8,25 @@ import logging
 import os
 import threading
 import weakref
+from contextlib import suppress
 
 import pytest
-from support import TWO_ATTEMPTS, WAIT_SECONDS, dead_letters, lag, new_topic, output_of, stored, until, working
+from support import (
+    TWO_ATTEMPTS,
+    WAIT_SECONDS,
+    Bridge,
+    admin,
+    dead_letters,
+    lag,
+    new_topic,
+    output_of,
+    prefetch_two,
+    stored,
+    until,
+    working,
+)
+
+from quorate import AsyncClient
 
 ONE_ATTEMPT = {"retry": {"attempts": 1}}
 
@@ -201,3 +217,42 @@ def test_slow_log_of_a_failure_delays_no_other_message(client, topic, monkeypatc
         client.send(topic, 1)
         until(lambda: lag(topic) == 0)
         release.set()
+
+
+def test_handler_that_swallows_a_cancellation_is_cancelled_again(topic, monkeypatch, caplog):
+    """tobymao/saq#197."""
+    monkeypatch.setattr("quorate._worker.CLEANUP_SECONDS", 0)
+    stop, cancellations = threading.Event(), []
+
+    async def handle(_):
+        stop.set()
+        while len(cancellations) < 3:
+            try:
+                return await asyncio.sleep(WAIT_SECONDS)
+            except asyncio.CancelledError:
+                cancellations.append(1)
+
+    admin("POST", f"/topics/{topic}/records", {"valueJson": 1})
+    asyncio.run(AsyncClient().consume(topic, handle, group=topic, timeout=0.01, stop=stop))
+    assert len(cancellations) == 3
+    assert caplog.text.count("has failed in attempt 1") == caplog.text.count("has ignored its cancellation") == 1
+
+
+def test_prefetched_message_fails_when_all_handlers_ignore_their_cancellation(proxy, topic, monkeypatch):
+    """tobymao/saq#197. The worker would otherwise extend the lease of that message for ever."""
+    monkeypatch.setattr("quorate._worker.CLEANUP_SECONDS", 0)
+    started, release = threading.Event(), threading.Event()
+
+    async def handle(_):
+        started.set()
+        while not release.is_set():
+            with suppress(asyncio.CancelledError):
+                await asyncio.sleep(0.01)
+
+    prefetch_two(proxy, topic)
+    with Bridge(proxy.url) as client, working(client, topic, handle, concurrency=1, timeout=0.02, settings=ONE_ATTEMPT):
+        try:
+            until(lambda: started.is_set() and len(dead_letters(topic)) == 2)
+        finally:
+            release.set()
+    assert "occupy all" in dead_letters(topic)["b"]["error"]

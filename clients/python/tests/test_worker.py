@@ -8,7 +8,19 @@ import threading
 import time
 
 import pytest
-from support import TWO_ATTEMPTS, WAIT_SECONDS, admin, children, dead_letters, forward, lag, refusal, until, working
+from support import (
+    TWO_ATTEMPTS,
+    WAIT_SECONDS,
+    admin,
+    children,
+    dead_letters,
+    forward,
+    lag,
+    prefetch_two,
+    refusal,
+    until,
+    working,
+)
 
 from quorate import AsyncClient, Client, QuorateError, RetryAfterError, TerminalError
 
@@ -174,20 +186,6 @@ def test_hung_thread_keeps_its_key_while_its_message_becomes_a_dead_letter(proxy
     assert seen == [1]
     assert "has finished after its timeout" in caplog.text
     assert "an earlier handler of the same key" in dead_letters(topic)["k"]["error"]
-
-
-def prefetch_two(proxy, topic):
-    """Makes the next reply hold the messages a and b, even if the worker asks for one."""
-
-    def receive(_):
-        del proxy.rules["/receive"]
-        messages = []
-        while len(messages) < 2:
-            messages += admin("POST", f"/groups/{topic}/topics/{topic}/receive", {"waitMs": 100})["messages"]
-        return 200, {"messages": sorted(messages, key=lambda each: each["key"])}
-
-    admin("POST", f"/topics/{topic}/records/batch", {"records": [{"key": key, "valueJson": 1} for key in "ab"]})
-    proxy.rules["/receive"] = receive
 
 
 def test_prefetched_message_fails_when_all_threads_hang(proxy, topic):

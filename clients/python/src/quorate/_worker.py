@@ -35,6 +35,8 @@ STALL_SECONDS = 10.0
 PAUSE_SECONDS = 1.0
 # Joining waits for the metadata log. After that has failed, pauses cause no join for this long.
 NO_METADATA_SECONDS = 60.0
+# A cancelled handler has at least this long to clean up before it is cancelled again.
+CLEANUP_SECONDS = 10.0
 KEEP_SETTINGS = {"keepSettings": True}
 
 current_worker: ContextVar["Worker | None"] = ContextVar("quorate.worker", default=None)
@@ -85,9 +87,11 @@ class Worker:
         """Has an entry for the key of each ready or running delivery. It lists the later deliveries of that key."""
         self._runners = 0
         self._running: dict[Lease, tuple[float, HandlerCall]] = {}
-        """The start time and the call of each running handler that has not timed out."""
+        """The deadline and the call of each running handler. At the deadline, the worker tries to cancel it."""
+        self._timed_out: set[Lease] = set()
+        """The leases whose handlers are still running after their timeout."""
         self._hung: set[Lease] = set()
-        """The leases whose threads are still running after their timeout."""
+        """The part of `_timed_out` that runs in threads or has ignored a cancellation."""
         self._unhandled = 0
         self._mean_seconds: float | None = None
         self._awaited: Callable[[], bool] | None = None
@@ -148,19 +152,26 @@ class Worker:
             before = now
             self._leases.extend_due()
             self._keeper.remind(self._leases.held)
-            self._enforce_timeouts(now - self._timeout)
+            self._enforce_timeouts(now)
             self._progress()
             await self._nodes.transport.sleep(TICK_SECONDS)
 
-    def _enforce_timeouts(self, overdue: float) -> None:
-        for lease, (started, call) in list(self._running.items()):
-            if started < overdue and not call.is_done:
-                del self._running[lease]
-                self._time_out(lease, "the handler")
+    def _enforce_timeouts(self, now: float) -> None:
+        for lease, (deadline, call) in list(self._running.items()):
+            if deadline < now and not call.is_done:
+                self._running[lease] = (now + max(self._timeout, CLEANUP_SECONDS), call)
+                if lease not in self._timed_out:
+                    self._timed_out.add(lease)
+                    self._time_out(lease, "the handler")
+                elif lease not in self._hung:
+                    log.warning(
+                        "the handler of %s has ignored its cancellation, and is cancelled again", lease.message_id
+                    )
+                    self._hung.add(lease)
                 if not call.cancel():  # The thread keeps its key until it returns.
                     self._hung.add(lease)
         for later in self._waiting.values():
-            while later and later[0].lease.received_at < overdue:
+            while later and later[0].lease.received_at < now - self._timeout:
                 self._unhandled -= 1
                 self._time_out(later.pop(0).lease, "an earlier handler of the same key")
         if len(self._hung) >= self._concurrency:
@@ -258,9 +269,12 @@ class Worker:
         if lease.has_ended:
             return
         lease.has_started = True
-        started, _ = self._running[lease] = (monotonic(), call)
+        started = monotonic()
+        self._running[lease] = (started + self._timeout, call)
         await call.run()
-        has_timed_out = self._running.pop(lease, None) is None
+        has_timed_out = lease in self._timed_out
+        del self._running[lease]
+        self._timed_out.discard(lease)
         self._hung.discard(lease)
         taken = max(monotonic() - started, 1e-6)
         self._mean_seconds = 0.9 * (self._mean_seconds or taken) + 0.1 * taken
