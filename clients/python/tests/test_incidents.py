@@ -10,6 +10,7 @@ import threading
 import weakref
 from contextlib import suppress
 
+import anyio
 import pytest
 from support import (
     TWO_ATTEMPTS,
@@ -256,3 +257,26 @@ def test_prefetched_message_fails_when_all_handlers_ignore_their_cancellation(pr
         finally:
             release.set()
     assert "occupy all" in dead_letters(topic)["b"]["error"]
+
+
+@pytest.mark.parametrize("closes_in_scope", [False, True])
+def test_cancelled_scope_of_anyio_lets_handlers_finish(topic, closes_in_scope):
+    """cjrh/aiorun#42, where the shutdown of a framework cancels the work that a clean stop needs."""
+
+    async def main():
+        started = asyncio.Event()
+
+        async def handle(_):
+            started.set()
+            await asyncio.to_thread(lag, topic)
+
+        async with AsyncClient() as client, anyio.create_task_group() as tasks:
+            await client.send(topic, 1)
+            tasks.start_soon(functools.partial(client.consume, topic, handle, group=topic))
+            await started.wait()
+            tasks.cancel_scope.cancel()
+            if closes_in_scope:
+                await client.close()
+
+    asyncio.run(main())
+    assert lag(topic) == 0

@@ -2,6 +2,8 @@
 
 import asyncio
 import contextvars
+import sys
+from contextlib import AbstractContextManager, nullcontext
 from datetime import timedelta
 from typing import Self, Unpack
 from uuid import UUID
@@ -55,7 +57,8 @@ class AsyncClient:
             await asyncio.shield(task)
         except asyncio.CancelledError:
             worker.is_stopping = True
-            await task
+            with _shield_from_anyio():
+                await task
             raise
         finally:
             del self._workers[worker]
@@ -74,9 +77,10 @@ class AsyncClient:
         if current_worker.get() in workers:
             return
         try:
-            await asyncio.gather(
-                *(task for task in workers.values() if task.get_loop() is loop), return_exceptions=True
-            )
+            with _shield_from_anyio():
+                await asyncio.gather(
+                    *(task for task in workers.values() if task.get_loop() is loop), return_exceptions=True
+                )
             while any(not task.done() and task.get_loop().is_running() for task in workers.values()):
                 await asyncio.sleep(0.01)  # These workers run in the event loops of other threads.
         finally:
@@ -92,3 +96,9 @@ class AsyncClient:
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
+
+
+def _shield_from_anyio() -> AbstractContextManager[object]:
+    """A cancelled scope of AnyIO cancels its tasks at every `await`, which would count as a second cancellation."""
+    anyio = sys.modules.get("anyio")
+    return anyio.CancelScope(shield=True) if anyio else nullcontext()
