@@ -280,3 +280,27 @@ def test_cancelled_scope_of_anyio_lets_handlers_finish(topic, closes_in_scope):
 
     asyncio.run(main())
     assert lag(topic) == 0
+
+
+MANY = """
+import asyncio, resource, sys, quorate
+resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))
+quorate._leases.EXTEND_SECONDS = 1
+async def main():
+    stop, everyone = asyncio.Event(), asyncio.Barrier(200)
+    async def handle(message):
+        await everyone.wait()
+        stop.set()
+        await asyncio.sleep(1.5)  # Every lease becomes due for an extension.
+        raise quorate.TerminalError("all at once")
+    await quorate.AsyncClient().consume(sys.argv[1], handle, group=sys.argv[1], concurrency=200, stop=stop)
+asyncio.run(main())
+"""
+
+
+def test_worker_needs_no_connection_for_each_message(topic):
+    """celery/celery#3560."""
+    for _ in range(2):
+        admin("POST", f"/topics/{topic}/records/batch", {"records": [{"valueJson": 1}] * 100})
+    assert output_of(MANY, topic).count("Too many open files") == 0
+    until(lambda: lag(topic) == 0)

@@ -1,8 +1,10 @@
 """Extends and ends the leases of a worker. A request that fails is only logged, because its message is delivered again."""
 
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from time import monotonic
 
 from ._errors import QuorateError, log
@@ -16,6 +18,8 @@ EXTEND_SECONDS = 8.0
 # A lease ends early if its node dies, so a message that has waited this long starts only after an extension.
 CONFIRM_SECONDS = 1.0
 LINGER_SECONDS = 0.005
+# Each request needs a connection, and all leases can be due at once. A process on macOS may open only 256 files.
+REQUESTS_MAX = 64
 
 
 @dataclass(eq=False)
@@ -28,6 +32,8 @@ class Lease:
     """When the last extension was started."""
     confirmed_at: float
     """When the last extension that has succeeded was started. Both times begin as `received_at`."""
+    awaits_extension: bool = False
+    """True while an extension waits for its turn."""
     has_started: bool = False
     has_ended: bool = False
 
@@ -45,14 +51,33 @@ class Leases:
         self._tasks = tasks
         self._on_release = on_release
         self._batch: list[Lease] = []
+        self._queued: deque[Callable[[], Awaitable[None]]] = deque()
+        """The requests about single leases that wait because REQUESTS_MAX others are in flight."""
+        self._senders = 0
         self.held: set[Lease] = set()
         """The leases whose acknowledgement or failure has not been answered yet."""
 
     def extend_due(self) -> None:
         for lease in self.held:
-            if not lease.has_ended and monotonic() - lease.extended_at >= EXTEND_SECONDS:
-                lease.extended_at = monotonic()
-                self._tasks.start(self.extend(lease))
+            if not lease.has_ended and not lease.awaits_extension and monotonic() - lease.extended_at >= EXTEND_SECONDS:
+                lease.awaits_extension = True
+                self._enqueue(partial(self._extend_in_turn, lease))
+
+    async def _extend_in_turn(self, lease: Lease) -> None:
+        lease.awaits_extension, lease.extended_at = False, monotonic()
+        if not lease.has_ended:
+            await self.extend(lease)
+
+    def _enqueue(self, request: Callable[[], Awaitable[None]]) -> None:
+        self._queued.append(request)
+        if self._senders < REQUESTS_MAX:
+            self._senders += 1
+            self._tasks.start(self._send_queued())
+
+    async def _send_queued(self) -> None:
+        while self._queued:
+            await self._queued.popleft()()
+        self._senders -= 1
 
     async def extend(self, lease: Lease) -> None:
         """Ends the lease if the extension fails before its handler has started."""
@@ -86,7 +111,7 @@ class Leases:
             reply = await self._nodes.call("POST /leases/ack", {"leases": [lease.name for lease in batch]})
             rest = [lease for lease, result in zip(batch, reply["results"], strict=True) if "error" in result]
         for lease in rest:
-            self._tasks.start(self._acknowledge_one(lease))
+            self._enqueue(partial(self._acknowledge_one, lease))
         self._release(*set(batch).difference(rest))
 
     async def _acknowledge_one(self, lease: Lease) -> None:
@@ -96,7 +121,7 @@ class Leases:
     def fail(self, lease: Lease, error: BaseException) -> None:
         if not lease.has_ended:
             lease.has_ended = True
-            self._tasks.start(self._report(lease, error))
+            self._enqueue(partial(self._report, lease, error))
 
     async def _report(self, lease: Lease, error: BaseException) -> None:
         reason, terminal = reason_of(error), is_terminal(error)
