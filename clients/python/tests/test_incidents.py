@@ -304,3 +304,22 @@ def test_worker_needs_no_connection_for_each_message(topic):
         admin("POST", f"/topics/{topic}/records/batch", {"records": [{"valueJson": 1}] * 100})
     assert output_of(MANY, topic).count("Too many open files") == 0
     until(lambda: lag(topic) == 0)
+
+
+def test_reason_keeps_the_message_of_an_error_that_forwards_its_attributes(client, topic):
+    """Errors of API clients often look up unknown attributes in their response, which raises KeyError."""
+
+    class ApiError(Exception):
+        def __getattr__(self, name):
+            return {"status": 429}[name]
+
+    stop = threading.Event()
+
+    def handle(_):
+        stop.set()
+        raise ApiError("rate limit")
+
+    client.send(topic, 1, key="k")
+    client.consume(topic, handle, group=topic, settings=ONE_ATTEMPT, stop=stop)
+    until(lambda: dead_letters(topic))
+    assert "ApiError: rate limit" in dead_letters(topic)["k"]["error"]

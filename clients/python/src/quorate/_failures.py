@@ -75,7 +75,7 @@ def _headline(error: BaseException) -> str:
     name = kind.__qualname__ if is_known else f"{kind.__module__}.{kind.__qualname__}"
     try:
         # Dead letters are grouped by their first line, so it must not end before the message begins.
-        message = "\n".join([str(error).strip(), *getattr(error, "__notes__", ())]).strip()
+        message = "\n".join([str(error).strip(), *vars(error).get("__notes__", ())]).strip()
     except Exception:
         message = "(its message cannot be shown)"
     return f"{name}: {message}" if message else name
