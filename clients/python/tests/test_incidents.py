@@ -27,7 +27,7 @@ from support import (
     working,
 )
 
-from quorate import AsyncClient
+from quorate import AsyncClient, Client
 
 ONE_ATTEMPT = {"retry": {"attempts": 1}}
 
@@ -304,6 +304,27 @@ def test_worker_needs_no_connection_for_each_message(topic):
         admin("POST", f"/topics/{topic}/records/batch", {"records": [{"valueJson": 1}] * 100})
     assert output_of(MANY, topic).count("Too many open files") == 0
     until(lambda: lag(topic) == 0)
+
+
+def test_requests_that_wait_for_one_partition_do_not_delay_another(proxy, topic, monkeypatch):
+    """The limit on connections must not let a frozen node cost the leases of the other nodes."""
+    monkeypatch.setattr("quorate._leases.REQUESTS_MAX", 1)
+    monkeypatch.setattr("quorate._nodes.ANSWER_SECONDS", 2 * WAIT_SECONDS)
+    reports, release = [], threading.Event()
+
+    def freeze(ask):
+        reports.append(1)
+        release.wait(2 * WAIT_SECONDS)
+        return ask()
+
+    proxy.rules["/fail"] = freeze
+    with Client(proxy.url) as client:
+        partitions = {client.send(topic, 1, key=key).partition for key in "abcdefgh"}
+        with working(client, topic, lambda _: 1 / 0, settings=ONE_ATTEMPT):
+            try:
+                until(lambda: len(reports) == len(partitions) > 1)
+            finally:
+                release.set()
 
 
 def test_reason_keeps_the_message_of_an_error_that_forwards_its_attributes(client, topic):

@@ -1,6 +1,6 @@
 """Extends and ends the leases of a worker. A request that fails is only logged, because its message is delivered again."""
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -21,11 +21,14 @@ LINGER_SECONDS = 0.005
 # Each request needs a connection, and all leases can be due at once. A process on macOS may open only 256 files.
 REQUESTS_MAX = 64
 
+Request = Callable[[], Awaitable[None]]
+
 
 @dataclass(eq=False)
 class Lease:
     name: str
     message_id: str
+    partition: int
     attempt: int
     received_at: float
     extended_at: float
@@ -51,9 +54,9 @@ class Leases:
         self._tasks = tasks
         self._on_release = on_release
         self._batch: list[Lease] = []
-        self._queued: deque[Callable[[], Awaitable[None]]] = deque()
-        """The requests about single leases that wait because REQUESTS_MAX others are in flight."""
-        self._senders = 0
+        self._queued: dict[int, deque[Request]] = {}
+        """The requests about single leases that wait for their turn, by partition. No queue is empty."""
+        self._in_flight: Counter[int] = Counter()
         self.held: set[Lease] = set()
         """The leases whose acknowledgement or failure has not been answered yet."""
 
@@ -61,23 +64,35 @@ class Leases:
         for lease in self.held:
             if not lease.has_ended and not lease.awaits_extension and monotonic() - lease.extended_at >= EXTEND_SECONDS:
                 lease.awaits_extension = True
-                self._enqueue(partial(self._extend_in_turn, lease))
+                self._enqueue(lease, partial(self._extend_in_turn, lease))
 
     async def _extend_in_turn(self, lease: Lease) -> None:
         lease.awaits_extension, lease.extended_at = False, monotonic()
         if not lease.has_ended:
             await self.extend(lease)
 
-    def _enqueue(self, request: Callable[[], Awaitable[None]]) -> None:
-        self._queued.append(request)
-        if self._senders < REQUESTS_MAX:
-            self._senders += 1
-            self._tasks.start(self._send_queued())
+    def _enqueue(self, lease: Lease, request: Request) -> None:
+        self._queued.setdefault(lease.partition, deque()).append(request)
+        self._start_queued()
 
-    async def _send_queued(self) -> None:
+    def _start_queued(self) -> None:
+        """Serves the partition with the fewest requests in flight first, and always allows one for each partition.
+
+        The requests that wait for a frozen node would otherwise take all turns, and the other leases would expire.
+        """
         while self._queued:
-            await self._queued.popleft()()
-        self._senders -= 1
+            partition = min(self._queued, key=self._in_flight.__getitem__)
+            if self._in_flight[partition] and self._in_flight.total() >= REQUESTS_MAX:
+                return
+            self._in_flight[partition] += 1
+            self._tasks.start(self._send(partition, self._queued[partition].popleft()))
+            if not self._queued[partition]:
+                del self._queued[partition]
+
+    async def _send(self, partition: int, request: Request) -> None:
+        await request()
+        self._in_flight[partition] -= 1
+        self._start_queued()
 
     async def extend(self, lease: Lease) -> None:
         """Ends the lease if the extension fails before its handler has started."""
@@ -111,7 +126,7 @@ class Leases:
             reply = await self._nodes.call("POST /leases/ack", {"leases": [lease.name for lease in batch]})
             rest = [lease for lease, result in zip(batch, reply["results"], strict=True) if "error" in result]
         for lease in rest:
-            self._enqueue(partial(self._acknowledge_one, lease))
+            self._enqueue(lease, partial(self._acknowledge_one, lease))
         self._release(*set(batch).difference(rest))
 
     async def _acknowledge_one(self, lease: Lease) -> None:
@@ -121,7 +136,7 @@ class Leases:
     def fail(self, lease: Lease, error: BaseException) -> None:
         if not lease.has_ended:
             lease.has_ended = True
-            self._enqueue(partial(self._report, lease, error))
+            self._enqueue(lease, partial(self._report, lease, error))
 
     async def _report(self, lease: Lease, error: BaseException) -> None:
         reason, terminal = reason_of(error), is_terminal(error)

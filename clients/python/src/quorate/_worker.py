@@ -208,7 +208,10 @@ class Worker:
         # If the process was stalled, the reply has waited since the end of the poll at least.
         at = min(monotonic(), poll_end)
         self._rejoin_at = max(at + PAUSE_SECONDS, self._no_metadata_until)
-        leases = [Lease(fields["lease"], fields["id"], fields["attempt"], at, at, at) for fields in reply["messages"]]
+        leases = [
+            Lease(fields["lease"], fields["id"], fields["partition"], fields["attempt"], at, at, at)
+            for fields in reply["messages"]
+        ]
         self._leases.held.update(leases)
         if leases:
             self._keeper.tell(self._leases.held)
