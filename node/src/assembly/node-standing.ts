@@ -93,7 +93,7 @@ export class NodeStanding implements FolderHistories {
     return { own: age.folder, seen, ...(registered !== undefined && { registered }) }
   }
 
-  heard(claim: HistoryClaim, bootId: number): string | undefined {
+  heard(claim: HistoryClaim, bootId: number, ageAtRenewal?: number): string | undefined {
     const ofSelf = this.#judgeSelf(claim)
     if (ofSelf !== undefined) return ofSelf
     const { nodeId: self, age } = this.#parts
@@ -103,7 +103,8 @@ export class NodeStanding implements FolderHistories {
       const hasForked = isForked(peer, seen)
       // If the same process has announced the higher age, that announcement has overtaken this handshake on another link.
       const isOvertaken = !hasForked && seen.runs?.at(-1)?.[1] === bootId
-      return isOvertaken ? overtakenText(peer.nodeId) : outOfDateText(peer.nodeId, self, hasForked)
+      if (!isOvertaken) return outOfDateText(peer.nodeId, self, hasForked)
+      if (ageAtRenewal === undefined || peer.age < ageAtRenewal) return overtakenText(peer.nodeId)
     }
     // The peer's own directory is intact, but the peer may have followed a leader whose directory was not. The two nodes
     // have then seen different versions of a third node. They must not connect, or Raft would overwrite one of their logs.

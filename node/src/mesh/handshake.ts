@@ -83,9 +83,9 @@ export interface FolderHistories {
   claimFor(nodeId: string): HistoryClaim
   /**
    * Receives each claim that a peer has proven, with the peer's boot id. Returns the reason why there must be no link, if
-   * there is one.
+   * there is one. `ageAtRenewal` is that of `judgeAnswer`.
    */
-  heard(claim: HistoryClaim, bootId: number): string | undefined
+  heard(claim: HistoryClaim, bootId: number, ageAtRenewal?: number): string | undefined
 }
 
 /**
@@ -281,7 +281,13 @@ export function makeAnswer(
   return proven(self, hello.nodeId, secret, answer, proof)
 }
 
-/** Verifies the accepting node's answer to our hello. Returns the answer, or an error if the link must be refused. */
+/**
+ * Verifies the accepting node's answer to our hello. Returns the answer, or an error if the link must be refused.
+ *
+ * `ageAtRenewal` is given if the hello renews a link, and is the peer's age as it was known when the hello was sent. The
+ * answer is compared with that age, because the announcement of a higher one can overtake it on another link. A refusal
+ * would then break the link, since the peer has already closed the old connection.
+ */
 export function judgeAnswer(
   self: MeshSelf,
   registeredIncarnation: string,
@@ -289,6 +295,7 @@ export function judgeAnswer(
   claimed: unknown,
   doorNonce: string,
   exporter = '',
+  ageAtRenewal?: number,
 ): MeshAnswer | QuorateError {
   const version = versionOf(claimed)
   if (version !== meshVersion) return otherVersion(version)
@@ -307,12 +314,12 @@ export function judgeAnswer(
       `expected ${hello.target}, but ${answer.nodeId} answered`,
     )
   }
-  const forked = historyProblem(self, answer)
+  const forked = historyProblem(self, answer, ageAtRenewal)
   if (forked !== undefined) return forked
   if (answer.incarnation !== registeredIncarnation) {
     return otherIncarnation(answer, registeredIncarnation)
   }
-  return ageProblem(self, answer) ?? levelProblem(self, answer) ?? answer
+  return ageProblem(self, answer, ageAtRenewal) ?? levelProblem(self, answer) ?? answer
 }
 
 /** Returns true if the hello comes from `server format`, which only asks what this node knows. */
@@ -321,12 +328,16 @@ export function isQuestion({ history }: MeshHello): boolean {
 }
 
 /** Passes a proven history to this node, and returns an error if it does not fit what this node has seen. */
-function historyProblem({ histories }: MeshSelf, peer: MeshAnswer): QuorateError | undefined {
+function historyProblem(
+  { histories }: MeshSelf,
+  peer: MeshAnswer,
+  ageAtRenewal?: number,
+): QuorateError | undefined {
   const claim = historyClaimIn(peer.history)
   if (claim === undefined) return undefined
   const reason = claim.isQuestion
     ? `${peer.nodeId} is being formatted, and has only asked whether it has run before`
-    : histories?.heard(claim, peer.session)
+    : histories?.heard(claim, peer.session, ageAtRenewal)
   return reason === undefined ? undefined : new QuorateError('QUORATE_WRONG_NODE', reason)
 }
 
@@ -337,10 +348,11 @@ function historyProblem({ histories }: MeshSelf, peer: MeshAnswer): QuorateError
 function ageProblem(
   { ages, nodeId: self }: MeshSelf,
   peer: LinkClaims & { readonly nodeId: string; readonly incarnation: string },
+  ageAtRenewal?: number,
 ): QuorateError | undefined {
   const { nodeId, incarnation, age } = peer
-  if (age === undefined || ages === undefined || age >= ages.of(nodeId, incarnation))
-    return undefined
+  if (age === undefined || ages === undefined) return undefined
+  if (age >= (ageAtRenewal ?? ages.of(nodeId, incarnation))) return undefined
   return new QuorateError('QUORATE_WRONG_NODE', outOfDateText(nodeId, self))
 }
 

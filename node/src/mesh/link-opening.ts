@@ -68,6 +68,8 @@ export class LinkOpening {
   #doorNonce = ''
   #exporter = ''
   #hello: MeshHello | undefined
+  /** The peer's age as it was known when the hello was sent. It is set only if this connection renews a link. */
+  #ageAtRenewal: number | undefined
   #door: PeerDoor | undefined
   /** The number of PINGs that have not been answered. */
   #pings = 0
@@ -113,8 +115,9 @@ export class LinkOpening {
   /** Sends CONNECT. `continues` is the nonce of the connection that this one takes over, if there is one. */
   prove(continues?: string): void {
     if (this.#stage !== 'prove') throw new Error(`cannot prove in the stage ${this.#stage}`)
-    const { self, node, channel, nonce } = this.#options
+    const { self, node, registeredIncarnation, channel, nonce } = this.#options
     this.#stage = 'answer'
+    if (continues !== undefined) this.#ageAtRenewal = self.ages?.of(node, registeredIncarnation)
     this.#hello = makeHello(self, node, channel, nonce, this.#doorNonce, this.#exporter, continues)
     const connect = {
       verbose: false,
@@ -196,7 +199,14 @@ export class LinkOpening {
     if (claimed === undefined) return
     const { self, node, registeredIncarnation } = this.#options
     const session = [this.#doorNonce, this.#exporter] as const
-    const answer = judgeAnswer(self, registeredIncarnation, hello, claimed, ...session)
+    const answer = judgeAnswer(
+      self,
+      registeredIncarnation,
+      hello,
+      claimed,
+      ...session,
+      this.#ageAtRenewal,
+    )
     // Judging a refusal has told this node what the peer knows. The peer's reason follows as an -ERR.
     if (info['quorate_mesh'] === undefined) return
     if (answer instanceof QuorateError) {

@@ -177,6 +177,29 @@ describe('renewing links', () => {
     expect([n1.peers, n2.peers]).toEqual([['up n2'], ['up n1']])
   })
 
+  test.each([
+    ['keeps a link if an announcement of a higher age overtakes the answer', 0, ['up n2']],
+    ['ends a link if the answer has a lower age than was known before', 1, ['up n2', 'down n2']],
+  ])('%s', (_title, behind, changes) => {
+    let [age, announced, isRenewing] = [5, 5, false]
+    // n1 learns of a higher age as soon as n2 has put its age into an answer.
+    const own = () => {
+      if (!isRenewing) return age
+      announced = age + 1
+      return age++ - behind
+    }
+    const { world, n1 } = nodes(
+      'overtaken',
+      { ages: { own: () => 1, of: () => announced } },
+      { ages: { own, of: () => 1 } },
+    )
+    world.run(200)
+    isRenewing = true
+    n1.mesh.renew(n1.mesh.connections().filter(({ channel }) => channel === 'control'))
+    world.run(100)
+    expect([announced > 5, n1.peers]).toEqual([true, changes])
+  })
+
   test('leaves a working link whenever the connections break meanwhile', () => {
     for (let afterMs = 0; afterMs < 8; afterMs += 0.5) {
       const { world, n1, n2 } = nodes(`broken ${afterMs}`)
