@@ -316,7 +316,8 @@ const resetFields = {
   partitions: list(object<MovedPartition>(movedFields)),
   /**
    * The numbers of dead letters and parked records that stay as they are, because the reset does not deliver them again.
-   * They include the dead letters that it had no time to check. It is absent for a Kafka group, and below feature level 8, where a reset discards them.
+   * They include the dead letters that it had no time to check. The field is absent for a Kafka group, and below
+   * feature level 8, where a reset discards them.
    */
   kept: optional(inline({ deadLetters: count, parked: count })),
   /** Whether a connected member of the group has a store. It is absent if that is unknown, as when none is connected. */

@@ -83,7 +83,7 @@ export interface FolderHistories {
   claimFor(nodeId: string): HistoryClaim
   /**
    * Receives each claim that a peer has proven, with the peer's boot id. Returns the reason why there must be no link, if
-   * there is one. `ageAtRenewal` is that of `judgeAnswer`.
+   * there is one. See `judgeAnswer` for the meaning of `ageAtRenewal`.
    */
   heard(claim: HistoryClaim, bootId: number, ageAtRenewal?: number): string | undefined
 }

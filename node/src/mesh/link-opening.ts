@@ -68,7 +68,10 @@ export class LinkOpening {
   #doorNonce = ''
   #exporter = ''
   #hello: MeshHello | undefined
-  /** The peer's age as it was known when the hello was sent. It is set only if this connection renews a link. */
+  /**
+   * The age of the peer's data directory (a counter, see node-age.ts) as this node knew it when it sent CONNECT. It is set
+   * only if this connection replaces a working one, for example to move the link to TLS.
+   */
   #ageAtRenewal: number | undefined
   #door: PeerDoor | undefined
   /** The number of PINGs that have not been answered. */

@@ -16,7 +16,8 @@ test('a handshake that an announcement has overtaken is refused without blaming 
   expect(overtaken).toContain('has overtaken its handshake')
   expect(isOutOfDateText(overtaken!)).toBe(false)
   expect(standing.heard({ own, seen: [] }, laterBoot)).toContain('restored from an older copy')
-  // The answer to a renewal is accepted if it is from the same process, and was not out of date when it was asked for.
+  // When a link moves to a new connection, the third argument is the age of the peer's data directory that this node knew
+  // when it began the handshake. The peer's answer is accepted if it is from the same process and has at least that age.
   expect(standing.heard({ own, seen: [] }, boot, own.age)).toBeUndefined()
   expect(standing.heard({ own, seen: [] }, boot, own.age + 1)).toContain('has overtaken')
   expect(standing.heard({ own, seen: [] }, laterBoot, own.age)).toContain('older copy')

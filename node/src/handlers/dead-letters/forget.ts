@@ -33,13 +33,14 @@ const forgetSchema = s.inline({
   dryRun: s.flag,
   /**
    * Which dead letters to keep, from feature level 8 on. `undeliverable` keeps those below the targets, and those whose
-   * records have expired or do not match the group's filter. The latter must be read from the log. `all` only counts.
+   * records have expired or do not match the group's filter. The latter must be read from the log.
+   * `all` keeps every dead letter, and only counts them.
    */
   keeps: s.optional(s.oneOf('all', 'undeliverable')),
 })
 /**
  * The reply to one step of the discard. For each partition, `skipped` counts the dead letters whose records the group
- * will not receive again, or may not. They were discarded unless the request has set `keeps`.
+ * will not receive again. With `keeps: 'all'`, it counts every dead letter. They were discarded unless the request has set `keeps`.
  */
 const forgottenSchema = s.inline({
   skipped: s.list(s.integer),

@@ -197,7 +197,7 @@ function* endsText(context: Context, place: RecordPlace): Task<string> {
     groupIds.length === 0 ? [] : (yield* callAll(context, memoryMethod, wanted)).answers
   const memories = memoriesByGroup(answers)
   const ends = named.map(({ group, end, isServed }) => {
-    // A new leader does not serve its groups at once.
+    // Just after an election, the leader may not have started this group's delivery, and so cannot report its state.
     if (!isServed) return `; group ${group.name}: not known yet`
     const state =
       groupTrace(context, group, '', end, memories.get(group.id) ?? []).state ?? end?.state

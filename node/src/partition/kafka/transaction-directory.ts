@@ -237,7 +237,8 @@ export class TransactionDirectory {
         (each) => each.group !== group || keys?.has(shardKey(each.committed)) === false,
       )
       if (offsets.length === open.offsets.length) continue
-      // No change removes single offsets, so one entry clears the transaction's contents and adds the rest again.
+      // The log format cannot remove a single offset from a transaction. One log entry therefore clears the transaction's
+      // contents and adds the rest again.
       const contents = { ...open, offsets }
       this.#host.log(
         [

@@ -14,7 +14,10 @@ import { isLockName } from './layout.ts'
 export interface SocketLock {
   /** The name of the lock's file, which is unique to this holder. */
   readonly name: string
-  /** False if the file system cannot hold a socket, so that containers with another temporary directory miss the lock. */
+  /**
+   * True if the lock's socket is in the locked directory. If that file system cannot hold a socket, it is in the temporary
+   * directory instead. A container that has its own temporary directory then cannot see the lock.
+   */
   readonly hasSocketInFolder: boolean
   /** Returns false once the lock is released, or its file is gone. */
   isHeld(): boolean

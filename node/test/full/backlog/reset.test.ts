@@ -123,7 +123,7 @@ test('a reset that has no time to read all dead letters keeps the unread ones', 
   })
   const { kept } = await admin.resetGroup('g', jobs, { to: 'earliest' })
   slow.mockRestore()
-  // Of the records that have not expired, the reset has read only 1, and has discarded its dead letter.
+  // The reset had time to check records 0 and 1. It discarded the dead letter of record 1, which has not expired.
   expect(kept).toEqual({ deadLetters: 7, parked: 0 })
   // The odd records fail again, so 3, 5 and 7 then have two dead letters each.
   await bury(scene, 'still-broken')
