@@ -4,7 +4,7 @@ import { inFile, type Mutant } from './mutant.ts'
 const inPlan = inFile('node/src/partition/compaction/pass-plan.ts')
 const inPass = inFile('node/src/partition/compaction/pass.ts')
 const inKept = inFile('node/src/partition/parts/kept.ts')
-const inReads = inFile('node/src/partition/leader/log-reads.ts')
+const inReads = inFile('node/src/partition/reading/log-reads.ts')
 const inReplay = inFile('backup/src/replay/replay.ts')
 
 const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [

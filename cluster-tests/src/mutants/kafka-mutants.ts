@@ -4,7 +4,7 @@ import { inFile, type Mutant } from './mutant.ts'
 const inErrors = inFile('node/src/api/kafka-errors.ts')
 const inProduce = inFile('node/src/handlers/kafka/produce.ts')
 const inFetch = inFile('node/src/handlers/kafka/fetch.ts')
-const inPositions = inFile('node/src/partition/leader/positions.ts')
+const inPositions = inFile('node/src/partition/reading/positions.ts')
 const inGroup = inFile('node/src/partition/kafka/classic-group.ts')
 const inMembers = inFile('node/src/partition/kafka/member-set.ts')
 const inCoordinator = inFile('node/src/partition/kafka/coordinator-service.ts')

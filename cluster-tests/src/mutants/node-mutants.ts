@@ -7,7 +7,7 @@ export const nodeMutants: readonly Mutant[] = [
     harm: 'a batch sent again is acknowledged while its original may still be lost',
     patches: [
       {
-        file: 'node/src/partition/write-service.ts',
+        file: 'node/src/partition/leader/write-service.ts',
         find: 'decision.index > host.applied',
         replace: 'decision.index < 0',
       },
@@ -20,7 +20,7 @@ export const nodeMutants: readonly Mutant[] = [
     harm: 'a leader acknowledges what only it has',
     patches: [
       {
-        file: 'node/src/partition/write-service.ts',
+        file: 'node/src/partition/leader/write-service.ts',
         find: '      this.#queue.await(entry.index, write)\n',
         replace: '      this.#queue.succeed(write, baseOffset)\n',
       },
@@ -39,7 +39,7 @@ export const nodeMutants: readonly Mutant[] = [
         replace: '    serving: true,\n',
       },
       {
-        file: 'node/src/partition/position-service.ts',
+        file: 'node/src/partition/leader/position-service.ts',
         find: 'index > host.applied || admission === undefined) continue',
         replace: 'index > host.applied) continue',
       },
@@ -52,12 +52,12 @@ export const nodeMutants: readonly Mutant[] = [
     harm: 'readers see records that are not committed and may disappear',
     patches: [
       {
-        file: 'node/src/partition/fetch-service.ts',
+        file: 'node/src/partition/leader/fetch-service.ts',
         find: '      highWatermark: machine.nextOffset,\n      logEndOffset',
         replace: '      highWatermark: admission.nextOffset,\n      logEndOffset',
       },
       {
-        file: 'node/src/partition/fetch-service.ts',
+        file: 'node/src/partition/leader/fetch-service.ts',
         find: 'host.log.read({ offset }, { index: host.applied, bytes }',
         replace: 'host.log.read({ offset }, { index: host.log.lastIndex, bytes }',
       },

@@ -26,9 +26,12 @@ import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import { BackgroundWork, type WorkName } from '../observe/background-work.ts'
 import { Metrics } from '../observe/metrics.ts'
 import type { NodeProbe } from '../observe/probes.ts'
-import { BatchDecoder } from '../partition/leader/batch-decoder.ts'
+import { BatchDecoder } from '../partition/decoding/batch-decoder.ts'
+import {
+  createSharedServices,
+  type SharedServices,
+} from '../partition/interface/shared-services.ts'
 import { PartitionDirectory } from '../partition/partition-directory.ts'
-import { createSharedServices, type SharedServices } from '../partition/shared-services.ts'
 import { NodeLiveness } from '../replication/node-liveness.ts'
 import { SnapshotPacer } from '../replication/snapshot-pacer.ts'
 import { readGivenUpSync, saveGivenUp } from '../storage/folder/given-up-file.ts'

@@ -5,7 +5,7 @@ import type { ActorRef } from '@quorate/actors'
 import { limits } from '../limits/limits.ts'
 import type { Mesh } from '../mesh/mesh.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
-import type { PartitionMessage } from '../partition/partition-message.ts'
+import type { PartitionMessage } from '../partition/interface/partition-message.ts'
 import type { ShardKey } from '../storage/log/log-entry.ts'
 import type { Storage } from '../storage/storage.ts'
 

@@ -7,12 +7,12 @@ import type { Actor, ActorContext } from '@quorate/actors'
 import type { MetadataMachine, NodeRecord } from '../metadata/machine.ts'
 import { byName, TopicChanges } from '../metadata/topic-table.ts'
 import { type Assignment, assignmentsIn, type DropOrder } from '../metadata/views.ts'
-import { PartitionActor } from '../partition/partition-actor.ts'
-import type { HostedReplica, PartitionDirectory } from '../partition/partition-directory.ts'
 import type {
   PartitionActorOptions,
   PartitionDependencies,
-} from '../partition/partition-options.ts'
+} from '../partition/interface/partition-options.ts'
+import { PartitionActor } from '../partition/partition-actor.ts'
+import type { HostedReplica, PartitionDirectory } from '../partition/partition-directory.ts'
 import { termsSkipped } from '../partition/restore/restore-entries.ts'
 import { ApplyHistory } from '../replication/apply-history.ts'
 import { ShardNodes } from '../replication/shard-nodes.ts'

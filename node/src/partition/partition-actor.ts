@@ -21,17 +21,21 @@ import type { FrozenState } from '../storage/storage.ts'
 import type { ReplicaMeter } from './activity/replica-meter.ts'
 import { retirableRoll } from './compaction/pass-plan.ts'
 import { heldBytesOf } from './held/held-bytes.ts'
-import type { LeaderAddress } from './leader/leader-service.ts'
+import { type PartitionMessage, refuse, type ServedCommand } from './interface/partition-message.ts'
+import {
+  awaitsResize,
+  type PartitionActorOptions,
+  unlessOutdated,
+} from './interface/partition-options.ts'
+import { describeReplica, type ShardReplicaState } from './interface/replica-description.ts'
 import type { Pacer } from './leader/pacer.ts'
+import { PartitionLeader } from './leader/partition-leader.ts'
 import { type ApplyResult, PartitionMachine } from './machine/machine.ts'
-import { PartitionLeader } from './partition-leader.ts'
-import { type PartitionMessage, refuse, type ServedCommand } from './partition-message.ts'
-import { awaitsResize, type PartitionActorOptions, unlessOutdated } from './partition-options.ts'
 import { idempotencyKeys } from './parts/idempotency-keys.ts'
 import { kept } from './parts/kept.ts'
 import { producers } from './parts/producers.ts'
-import { describeReplica, type ShardReplicaState } from './replica-description.ts'
 import { addFirstGap } from './restore/restore-entries.ts'
+import type { LeaderAddress } from './service/leader-service.ts'
 
 type Running = Exclude<PartitionMessage, { type: 'recovered' | 'describe' | 'retire' }>
 

@@ -4,7 +4,7 @@ import type { ActorRef } from '@quorate/actors'
 import type { PartitionPlaces } from '../replication/places.ts'
 import type { RaftHost } from '../replication/raft-host.ts'
 import { type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
-import type { PartitionMessage } from './partition-message.ts'
+import type { PartitionMessage } from './interface/partition-message.ts'
 
 type RaftArrival = Extract<PartitionMessage, { type: 'raft' }>
 

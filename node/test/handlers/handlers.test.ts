@@ -16,7 +16,7 @@ import type {
   OffsetsCommand,
   PartitionMessage,
   WriteCommand,
-} from '../../src/partition/partition-message.ts'
+} from '../../src/partition/interface/partition-message.ts'
 import { finished } from '../../src/text/steps.ts'
 import { batchOf } from '../partition/log-builder.ts'
 import { FakeNode, jsonBytes, TestRequest } from './fake-node.ts'

@@ -11,7 +11,10 @@ import {
 } from '@quorate/protocol'
 import { type JsonSchema, operationOf, operations, type RequestOf } from '@quorate/protocol/private'
 import { describe, expect, test } from 'vitest'
-import type { PartitionMessage, WriteCommand } from '../../src/partition/partition-message.ts'
+import type {
+  PartitionMessage,
+  WriteCommand,
+} from '../../src/partition/interface/partition-message.ts'
 import { FakeNode, TestRequest } from './fake-node.ts'
 
 type WithoutBody = { [Each in Verb]: [RequestOf<Each>] extends [undefined] ? Each : never }[Verb]

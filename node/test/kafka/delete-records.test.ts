@@ -1,6 +1,6 @@
 import { apiSubject, chunksOf } from '@quorate/protocol'
 import { afterEach, expect, test, vi } from 'vitest'
-import { FloorService } from '../../src/partition/floor-service.ts'
+import { FloorService } from '../../src/partition/leader/floor-service.ts'
 import { floor } from '../../src/partition/parts/floor.ts'
 import { RightsRig } from '../access/rights-rig.ts'
 import { jsonBytes } from '../handlers/fake-node.ts'

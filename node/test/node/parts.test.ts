@@ -6,7 +6,7 @@ import { type StoppedNode, stopNode } from '../../src/assembly/node-stop.ts'
 import { NodeWatch } from '../../src/assembly/node-watch.ts'
 import { limits } from '../../src/limits/limits.ts'
 import type { MetadataMessage } from '../../src/metadata/metadata-message.ts'
-import type { PartitionMessage } from '../../src/partition/partition-message.ts'
+import type { PartitionMessage } from '../../src/partition/interface/partition-message.ts'
 
 let simulation: Simulation
 let system: ActorSystem

@@ -8,8 +8,8 @@ import {
   BatchDecoder,
   boundedRecord,
   shownHeadersMax,
-} from '../../src/partition/leader/batch-decoder.ts'
-import { inflater } from '../../src/partition/leader/inflater.io.ts'
+} from '../../src/partition/decoding/batch-decoder.ts'
+import { inflater } from '../../src/partition/decoding/inflater.io.ts'
 import { kafkaBatch } from '../kafka/batches.ts'
 
 const host = { monotonicMs: () => performance.now(), nextTurn: setImmediate }

@@ -1,6 +1,6 @@
 import { chunksOf } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import { decideFetch } from '../../src/partition/fetch-service.ts'
+import { decideFetch } from '../../src/partition/leader/fetch-service.ts'
 import { decodeLogStart, encodeLogStart } from '../../src/replication/log-start.ts'
 import { shouldTransfer } from '../../src/replication/replica-maintenance.ts'
 

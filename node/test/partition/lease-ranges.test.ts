@@ -3,13 +3,13 @@ import type { Settlement } from '@quorate/protocol'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { cursorAt } from '../../src/partition/cursors/cursor.ts'
-import { CursorWriter } from '../../src/partition/leader/cursor-writer.ts'
 import { CutKeys } from '../../src/partition/leases/cut-keys.ts'
 import { Flow } from '../../src/partition/leases/flow.ts'
 import type { GroupContext } from '../../src/partition/leases/group-context.ts'
 import { Leases } from '../../src/partition/leases/leases.ts'
 import { Member } from '../../src/partition/leases/member.ts'
 import { unordered, Window } from '../../src/partition/leases/window.ts'
+import { CursorWriter } from '../../src/partition/service/cursor-writer.ts'
 
 const ignore = (): void => {}
 

@@ -6,8 +6,11 @@ import { ratePeers } from '../../src/handlers/consumers/rate-loans.ts'
 import { moveDependencies } from '../../src/handlers/dead-letters/moves.ts'
 import { memoryShares, recommendedMemory } from '../../src/limits/memory-shares.ts'
 import { initialMetadata } from '../../src/metadata/initial.ts'
-import { BatchDecoder } from '../../src/partition/leader/batch-decoder.ts'
-import { createSharedServices, type SharedServices } from '../../src/partition/shared-services.ts'
+import { BatchDecoder } from '../../src/partition/decoding/batch-decoder.ts'
+import {
+  createSharedServices,
+  type SharedServices,
+} from '../../src/partition/interface/shared-services.ts'
 import { newPlan } from '../../src/storage/folder/plan.ts'
 import { atLevel } from '../at-level.ts'
 import { noOthers } from './no-others.ts'

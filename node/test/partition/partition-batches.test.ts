@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { limits } from '../../src/limits/limits.ts'
 import { OffsetSet } from '../../src/partition/cursors/offset-set.ts'
-import type { LeaderContext } from '../../src/partition/leader/leader-service.ts'
 import { BatchBudget, PartitionBatches } from '../../src/partition/leases/partition-batches.ts'
+import type { LeaderContext } from '../../src/partition/service/leader-service.ts'
 import type { ReadDone } from '../../src/storage/log/log-view.ts'
 import { makeRecords } from '../storage/harness.ts'
 

@@ -2,9 +2,9 @@ import type { FetchReply, WriteResult } from '@quorate/protocol'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ConnectedCaller } from '../../src/api/caller.ts'
-import { FetchQueue } from '../../src/partition/fetch-service.ts'
-import type { FetchCommand, WriteCommand } from '../../src/partition/partition-message.ts'
-import { WriteQueue } from '../../src/partition/write-service.ts'
+import type { FetchCommand, WriteCommand } from '../../src/partition/interface/partition-message.ts'
+import { FetchQueue } from '../../src/partition/leader/fetch-service.ts'
+import { WriteQueue } from '../../src/partition/leader/write-service.ts'
 import { batchOf, headerOf } from './log-builder.ts'
 
 const shard = { topicId: 4, partition: 1 }

@@ -8,10 +8,10 @@ import {
   replayPartition,
 } from '@quorate/backup/replay/replay'
 import type { MetadataMachine } from '@quorate/node/metadata/machine'
-import { batchesOfRecords, unpackRecords } from '@quorate/node/partition/leader/packed-records'
 import type { PartitionMachine } from '@quorate/node/partition/machine/machine'
 import { changesOf } from '@quorate/node/partition/parts/change-codec'
 import { kept } from '@quorate/node/partition/parts/kept'
+import { batchesOfRecords, unpackRecords } from '@quorate/node/partition/reading/packed-records'
 import { batchesOf } from '@quorate/node/storage/log/compound-entry'
 import {
   EntryType,

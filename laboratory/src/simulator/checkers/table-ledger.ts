@@ -2,8 +2,8 @@
 // checks the invariants in node/src/partition/compaction/README.md, and judges what readers receive. It uses the node's
 // decoders, but none of its compaction logic. Guarantee 83.
 
-import { batchesOfRecords, unpackRecords } from '@quorate/node/partition/leader/packed-records'
 import { changesOf } from '@quorate/node/partition/parts/change-codec'
+import { batchesOfRecords, unpackRecords } from '@quorate/node/partition/reading/packed-records'
 import { decodeLogStart, type LogStart } from '@quorate/node/replication/log-start'
 import { batchesOf } from '@quorate/node/storage/log/compound-entry'
 import { EntryType, type LogEntry } from '@quorate/node/storage/log/log-entry'

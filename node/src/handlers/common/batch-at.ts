@@ -2,7 +2,7 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { resultOf, type Task } from '../../api/task.ts'
-import type { LogBrowser } from '../../partition/leader/log-browser.ts'
+import type { LogBrowser } from '../../partition/reading/log-browser.ts'
 import type { StoredBatch } from '../../storage/log/compound-entry.ts'
 
 /** Reads the batch that has the record at this offset. Throws QUORATE_OFFSET_OUT_OF_RANGE if there is no such record. */

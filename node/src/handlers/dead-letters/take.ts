@@ -12,12 +12,12 @@ import type { ApiRequest } from '../../api/request.ts'
 import { deadlineIn, resultOf, type Task, unwrap, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { DeadLetterIndex } from '../../partition/dead-letters/dead-letter-index.ts'
-import { BatchReader, type ReadyBatch } from '../../partition/leader/log-reads.ts'
 import {
   deadLettersOf,
   type IndexedDeadLetter,
   pageNumberOf,
 } from '../../partition/parts/dead-letter-rows.ts'
+import { BatchReader, type ReadyBatch } from '../../partition/reading/log-reads.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { atTopic, findGroup } from '../common/group-lookup.ts'
 import { pageStart } from '../common/page.ts'

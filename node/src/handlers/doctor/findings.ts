@@ -9,7 +9,7 @@
 
 import type { Diagnosis, Finding, Scale } from '@quorate/protocol'
 import { kafkaTopicName } from '@quorate/protocol/private'
-import type { Obstacle } from '../../partition/leader/leader-service.ts'
+import type { Obstacle } from '../../partition/service/leader-service.ts'
 import { counted, roughDurationText } from '../../text/units.ts'
 import { disagreementOf } from '../consumers/disagreement.ts'
 import {

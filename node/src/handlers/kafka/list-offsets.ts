@@ -1,5 +1,5 @@
 // `kafka-list-offsets` finds the start or the end of partitions, or the first record with a given timestamp or a later
-// one. Every answer is linearizable and exact. partition/leader/timestamp-search.ts does the search.
+// one. Every answer is linearizable and exact. partition/reading/timestamp-search.ts does the search.
 
 import type { ErrorCode } from '@quorate/protocol'
 import type { KafkaFoundOffset, KafkaOffsetQuery } from '@quorate/protocol/private'

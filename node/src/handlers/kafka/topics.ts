@@ -17,7 +17,7 @@ import {
 import { type TopicMetadata, wantedReplicas } from '../../metadata/state.ts'
 import { alteredConfig, topicConfig } from '../../metadata/topic-config.ts'
 import { required } from '../../observe/invariants.ts'
-import type { OffsetsAnswer } from '../../partition/leader/positions.ts'
+import type { OffsetsAnswer } from '../../partition/reading/positions.ts'
 import { counted } from '../../text/units.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'

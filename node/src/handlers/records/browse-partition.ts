@@ -8,9 +8,9 @@ import {
   type QuorateError,
   type WalkedBatch,
 } from '@quorate/protocol'
-import { recordToShow } from '../../partition/leader/batch-decoder.ts'
-import type { BatchesRead } from '../../partition/leader/kept-reads.ts'
-import type { LogBrowser } from '../../partition/leader/log-browser.ts'
+import { recordToShow } from '../../partition/decoding/batch-decoder.ts'
+import type { BatchesRead } from '../../partition/reading/kept-reads.ts'
+import type { LogBrowser } from '../../partition/reading/log-browser.ts'
 import type { StoredBatch } from '../../storage/log/compound-entry.ts'
 import type { SearchText } from '../../text/record-search.ts'
 

@@ -18,7 +18,7 @@ import {
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { partitionCountsOf } from '../../metadata/state.ts'
 import { required } from '../../observe/invariants.ts'
-import { recordToShow } from '../../partition/leader/batch-decoder.ts'
+import { recordToShow } from '../../partition/decoding/batch-decoder.ts'
 import { checkSearchText } from '../../text/record-search.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { checkByTimestamp } from '../common/by-timestamp.ts'

@@ -22,16 +22,16 @@ import type { GroupRecord } from '../../metadata/group-record.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { unhandledReasons } from '../../partition/cursors/endings.ts'
+import { recordToShow } from '../../partition/decoding/batch-decoder.ts'
 import {
   endOfDeadLetter,
   type FoundDeadLetter,
   findDeadLetter,
 } from '../../partition/delivery/find-dead-letter.ts'
 import type { StateHere } from '../../partition/inspection/inspection.ts'
-import { recordToShow } from '../../partition/leader/batch-decoder.ts'
-import { LogBrowser } from '../../partition/leader/log-browser.ts'
-import { type ReadyBatch, walkBatch } from '../../partition/leader/log-reads.ts'
 import { idempotencyKeys } from '../../partition/parts/idempotency-keys.ts'
+import { LogBrowser } from '../../partition/reading/log-browser.ts'
+import { type ReadyBatch, walkBatch } from '../../partition/reading/log-reads.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import { batchAt } from '../common/batch-at.ts'
 import { fewAtOnce } from '../common/concurrency.ts'

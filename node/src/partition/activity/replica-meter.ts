@@ -9,9 +9,9 @@ import type { ShardHealth } from '../../replication/shard-health.ts'
 import { readableOf } from '../../storage/log/compound-entry.ts'
 import type { LogEntry, ShardId } from '../../storage/log/log-entry.ts'
 import { firstOpen, isOfReplays } from '../cursors/cursor.ts'
-import { lagOf } from '../leader/survivors.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import { cursors } from '../parts/cursors.ts'
+import { lagOf } from '../reading/survivors.ts'
 import type { ActivitySection } from './section.ts'
 
 export interface MeteredReplica {

@@ -4,8 +4,8 @@
 import type { TellEvent } from '../../replication/replica-events.ts'
 import { EntryType, type LogEntry, shardKey } from '../../storage/log/log-entry.ts'
 import type { LedHolds } from '../held/node-holds.ts'
-import type { LeaderService } from '../leader/leader-service.ts'
 import type { Hold } from '../parts/held-change.ts'
+import type { LeaderService } from '../service/leader-service.ts'
 import type { LedChecks, NodeChecks } from './node-checks.ts'
 import { type WatchDependencies, WatchedHalf } from './watched-half.ts'
 

@@ -16,16 +16,16 @@ import { EntryType } from '../../storage/log/log-entry.ts'
 import type { DeliveryService } from '../delivery/delivery-service.ts'
 import type { RetentionPins } from '../delivery/retention-pins.ts'
 import { CompoundDraft } from '../held/compound-draft.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
+import type { KeepChange } from '../parts/keep-change.ts'
+import { kept } from '../parts/kept.ts'
+import type { LogReading } from '../reading/log-reads.ts'
 import {
   admissionOf,
   type LeaderContext,
   type LeaderService,
   type Obstacle,
-} from '../leader/leader-service.ts'
-import type { LogReading } from '../leader/log-reads.ts'
-import type { BatchAdmission } from '../machine/admission.ts'
-import type { KeepChange } from '../parts/keep-change.ts'
-import { kept } from '../parts/kept.ts'
+} from '../service/leader-service.ts'
 import { KeyMap } from './key-map.ts'
 import type { Compactor, NodeCompaction } from './node-compaction.ts'
 import { CompactionPass } from './pass.ts'

@@ -2,7 +2,7 @@
 // been replaced. It stores a 128-bit hash of each key instead of the key, in open-addressed tables of typed arrays. The
 // hash need not be cryptographic, because whoever can write a colliding key to a topic can also overwrite the key
 // itself.
-import type { KeyedRecord } from '../leader/packed-records.ts'
+import type { KeyedRecord } from '../reading/packed-records.ts'
 
 /** A slot has four words of the hash, the record's size, one unused word, and the offset as a 64-bit float. */
 const slotWords = 8

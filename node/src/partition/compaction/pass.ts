@@ -7,16 +7,16 @@ import { type ClusterLevel, sizeLevel } from '../../limits/level.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import { type StoredBatch, storedBatchesOf } from '../../storage/log/compound-entry.ts'
-import type { Obstacle } from '../leader/leader-service.ts'
-import { type LogReading, readEntries, readRange } from '../leader/log-reads.ts'
+import type { KeepChange } from '../parts/keep-change.ts'
+import { type KeptRange, kept } from '../parts/kept.ts'
+import { type LogReading, readEntries, readRange } from '../reading/log-reads.ts'
 import {
   packedBytesOf,
   type RawRecord,
   rawRecordsOf,
   wholeBatchRecord,
-} from '../leader/packed-records.ts'
-import type { KeepChange } from '../parts/keep-change.ts'
-import { type KeptRange, kept } from '../parts/kept.ts'
+} from '../reading/packed-records.ts'
+import type { Obstacle } from '../service/leader-service.ts'
 import { firstThat } from '../tables/first-that.ts'
 import type { KeyMap } from './key-map.ts'
 import { hasExpired, type PassFacts, type PassPlan } from './pass-plan.ts'

@@ -3,8 +3,8 @@
 
 import { chunksOf } from '@quorate/protocol'
 import { retentionOf, type TopicConfig } from '../../metadata/topic-config.ts'
-import { packedBytesOf, type RawRecord, RecordPacker } from '../leader/packed-records.ts'
 import type { KeepChange } from '../parts/keep-change.ts'
+import { packedBytesOf, type RawRecord, RecordPacker } from '../reading/packed-records.ts'
 import { rangeBytesOf, weightOf } from './pass-plan.ts'
 
 /** The records that survive among the offsets from `from` up to `to`. They must end up in the same range. */

@@ -1,17 +1,17 @@
 // Compresses the survivors that do not fit into an uncompressed batch. Each becomes the only record of a whole batch
-// (../leader/packed-records.ts), so that a newer record can still replace it.
+// (../reading/packed-records.ts), so that a newer record can still replace it.
 
 import { batchHeaderBytes, type Chunks, type Compression, readBatchHeader } from '@quorate/protocol'
 import { maxKafkaBatchBytes } from '@quorate/protocol/private'
 import { type Task, waitFor } from '../../api/task.ts'
-import type { LogReading } from '../leader/log-reads.ts'
+import type { LogReading } from '../reading/log-reads.ts'
 import {
   aloneInBatch,
   compressedBatchOf,
   isPackable,
   type RawRecord,
   wholeBatchRecord,
-} from '../leader/packed-records.ts'
+} from '../reading/packed-records.ts'
 
 /**
  * The largest key, value and headers that fit into a batch. The record's length, attributes and deltas take 6 bytes.

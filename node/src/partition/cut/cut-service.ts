@@ -4,7 +4,7 @@
 // the pause, unless another replica has become the leader, which `confirm` rules out.
 
 import type { ShardId } from '../../storage/log/log-entry.ts'
-import type { LeaderContext, LeaderService } from '../leader/leader-service.ts'
+import type { LeaderContext, LeaderService } from '../service/leader-service.ts'
 
 /** Where a leader stood when it was paused. */
 export interface PausedAt {

@@ -11,12 +11,12 @@ import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { isOfReplays } from '../cursors/cursor.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
-import type { CursorWriter } from '../leader/cursor-writer.ts'
-import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
 import type { DiscardReason } from '../parts/cursor-entry.ts'
 import { cursors } from '../parts/cursors.ts'
 import { type IndexedDeadLetter, pageNumberOf } from '../parts/dead-letter-rows.ts'
 import { type DeadLetters, deadLetters } from '../parts/dead-letters.ts'
+import type { CursorWriter } from '../service/cursor-writer.ts'
+import { admissionOf, type LeaderContext } from '../service/leader-service.ts'
 
 /** Called as soon as a replay commits, with the group's lowest replayed offset. */
 type Replayed = (groupId: number, offset: number) => void

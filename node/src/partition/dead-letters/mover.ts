@@ -35,13 +35,13 @@ import type { Failure } from '../cursors/failures.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
 import type { LedHolds, NodeHolds, OtherPartitions } from '../held/node-holds.ts'
-import type { CursorWriter } from '../leader/cursor-writer.ts'
-import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
-import { BatchReader, type ReadyBatch } from '../leader/log-reads.ts'
 import type { GroupContext, LedPartition } from '../leases/group-context.ts'
 import { sessionEnded } from '../leases/leases.ts'
 import { isLastAttempt } from '../leases/retry.ts'
 import { cursors } from '../parts/cursors.ts'
+import { BatchReader, type ReadyBatch } from '../reading/log-reads.ts'
+import type { CursorWriter } from '../service/cursor-writer.ts'
+import { admissionOf, type LeaderContext } from '../service/leader-service.ts'
 
 /** What a leader needs from its node to move and replay dead letters. */
 export interface MoveDependencies {

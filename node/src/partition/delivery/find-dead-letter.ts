@@ -7,9 +7,9 @@ import { endingAt, noEndings } from '../cursors/endings.ts'
 import type { DeadLetterIndex } from '../dead-letters/dead-letter-index.ts'
 import type { RecordOfGroup } from '../inspection/attempt-log.ts'
 import type { StateHere } from '../inspection/inspection.ts'
-import { LogScanner, readRecord } from '../leader/log-reads.ts'
 import { cursors } from '../parts/cursors.ts'
 import { deadLetterFields, deadLettersOf } from '../parts/dead-letter-rows.ts'
+import { LogScanner, readRecord } from '../reading/log-reads.ts'
 import type { LedGroup } from './local-groups.ts'
 
 /**

@@ -7,11 +7,11 @@
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { type Cursor, firstOpen, openBelow } from '../cursors/cursor.ts'
-import type { CursorWriter } from '../leader/cursor-writer.ts'
-import { admissionOf, type LeaderContext } from '../leader/leader-service.ts'
 import type { Flow } from '../leases/flow.ts'
 import type { GroupContext } from '../leases/group-context.ts'
 import { cursors } from '../parts/cursors.ts'
+import type { CursorWriter } from '../service/cursor-writer.ts'
+import { admissionOf, type LeaderContext } from '../service/leader-service.ts'
 
 export interface MirroredOffset {
   /** The committed offset, which may lie outside the log. It is negative if the group has committed none. */

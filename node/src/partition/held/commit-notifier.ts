@@ -5,9 +5,9 @@
 import { heldLimits, type TransactOperation, type TransactResult } from '@quorate/protocol'
 import { required } from '../../observe/invariants.ts'
 import { type ShardId, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
-import type { LeaderContext } from '../leader/leader-service.ts'
 import type { Commit } from '../parts/commits.ts'
 import { transactionalIds } from '../parts/kafka-transactions.ts'
+import type { LeaderContext } from '../service/leader-service.ts'
 import type { OtherPartitions } from './node-holds.ts'
 
 interface Participant {

@@ -9,12 +9,12 @@ import type { LogStart } from '../../replication/log-start.ts'
 import { sectionsOf } from '../../storage/log/compound-entry.ts'
 import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import type { Storage } from '../../storage/storage.ts'
-import type { LeaderContext } from '../leader/leader-service.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
 import { changeBatch } from '../parts/change-codec.ts'
 import { delays } from '../parts/delays.ts'
 import type { BatchPlace, HeldName } from '../parts/held-change.ts'
 import { holds } from '../parts/holds.ts'
+import type { LeaderContext } from '../service/leader-service.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 
 export const roundBatches = 2048

@@ -10,8 +10,8 @@ import type {
   TransactResult,
 } from '@quorate/protocol'
 import type { ShardId, ShardKey } from '../../storage/log/log-entry.ts'
-import type { LeaderContext } from '../leader/leader-service.ts'
 import type { BatchPlace, Checks, Hold } from '../parts/held-change.ts'
+import type { LeaderContext } from '../service/leader-service.ts'
 import type { OwnTransactionIds } from './own-transaction-ids.ts'
 
 /** The state that all partitions of a node share for held records (delayed records and open transactions). */

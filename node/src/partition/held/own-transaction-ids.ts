@@ -3,9 +3,9 @@
 // as passed. The leader then tries later deadlines, as a client does.
 import { deadlineOf, transactionId } from '@quorate/protocol'
 import { furtherAheadMs, furthestDeadlineMs } from '@quorate/protocol/private'
-import type { LeaderContext } from '../leader/leader-service.ts'
 import { commits } from '../parts/commits.ts'
 import type { PassedDeadlines } from '../parts/passed-deadlines.ts'
+import type { LeaderContext } from '../service/leader-service.ts'
 
 const timeoutMs = 10_000
 

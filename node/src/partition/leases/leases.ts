@@ -2,12 +2,12 @@
 // and a key has at most one. The key becomes free only when every record of the run is settled, failed or given
 // back, and those changes are committed. Otherwise a new leader could deliver a record again after a later one
 // had been handled. Leases exist only in the leader's memory. Their results reach the log through
-// ../leader/cursor-writer.ts.
+// ../service/cursor-writer.ts.
 
 import { keptError, type Settlement, type SettlementResult } from '@quorate/protocol'
 import { invariant, required } from '../../observe/invariants.ts'
 import { type ErrorText, errorText } from '../cursors/failures.ts'
-import type { GatheredProgress } from '../leader/cursor-writer.ts'
+import type { GatheredProgress } from '../service/cursor-writer.ts'
 import type { CutKeys } from './cut-keys.ts'
 import { FreeKeys } from './free-keys.ts'
 import type { GroupContext } from './group-context.ts'

@@ -1,5 +1,5 @@
 // Encodes the payload of a cursor entry, which says what has changed for a partition's groups since
-// the previous one. leader/cursor-writer.ts writes these entries, and cursors.ts applies them.
+// the previous one. service/cursor-writer.ts writes these entries, and cursors.ts applies them.
 // Adjacent settled records are stored as one range, and scattered ones cost about a byte each. The
 // format is big-endian, and "level" means feature level:
 //

@@ -34,7 +34,7 @@ export interface KeepChange {
   readonly from: number
   readonly to: number
   readonly summary: RangeSummary
-  /** The packed records (../leader/packed-records.ts). Their `crc` is 0, because the entry has its own. */
+  /** The packed records (../reading/packed-records.ts). Their `crc` is 0, because the entry has its own. */
   readonly batch: { readonly bytes: Chunks; readonly crc: number; readonly count: number }
 }
 

@@ -6,9 +6,9 @@ import { murmur2, QuorateError, type Selector, type WalkedBatch } from '@quorate
 import { groupBy } from '@quorate/protocol/private'
 import type { Respond } from '../../api/request.ts'
 import type { Cursor } from '../cursors/cursor.ts'
-import type { LeaderContext } from '../leader/leader-service.ts'
-import { findPosition, type OffsetsAnswer } from '../leader/positions.ts'
 import { isFilterable, type RecordTest, recordTest } from '../leases/header-filter.ts'
+import { findPosition, type OffsetsAnswer } from '../reading/positions.ts'
+import type { LeaderContext } from '../service/leader-service.ts'
 
 const encoder = new TextEncoder()
 

@@ -23,7 +23,7 @@ import {
 import { groupBy, separateHeaders } from '@quorate/protocol/private'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
-import type { LeaderContext } from '../leader/leader-service.ts'
+import type { LeaderContext } from '../service/leader-service.ts'
 import type { ForwardTarget } from './order.ts'
 
 export interface Forward {

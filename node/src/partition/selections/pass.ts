@@ -16,9 +16,9 @@ import {
   scatteredPages,
 } from '../cursors/cursor.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
-import { GatheredEnds } from '../leader/cursor-writer.ts'
-import { LogScanner } from '../leader/log-reads.ts'
 import type { LedPartition } from '../leases/group-context.ts'
+import { LogScanner } from '../reading/log-reads.ts'
+import { GatheredEnds } from '../service/cursor-writer.ts'
 import type { Choice } from './choice.ts'
 import { forwardRoom, runForward } from './forward.ts'
 import { changes, type Order, type SelectedGroup, type Suspension, takesOpen } from './order.ts'

@@ -13,7 +13,7 @@ import {
   type SelectionReply,
 } from '@quorate/protocol'
 import type { CallResult, Respond } from '../../api/request.ts'
-import { shownHeadersMax } from '../leader/batch-decoder.ts'
+import { shownHeadersMax } from '../decoding/batch-decoder.ts'
 import type { LedPartition } from '../leases/group-context.ts'
 import { findChoice } from './choice.ts'
 import { changes, type Order, type SelectedGroup, takesOpen } from './order.ts'

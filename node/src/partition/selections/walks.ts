@@ -18,10 +18,10 @@ import {
   type Removal,
 } from '../cursors/cursor.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
-import { boundedRecord } from '../leader/batch-decoder.ts'
-import type { LogScanner } from '../leader/log-reads.ts'
+import { boundedRecord } from '../decoding/batch-decoder.ts'
 import type { GroupContext } from '../leases/group-context.ts'
 import { endKindOf, Sieve } from '../leases/unwanted-records.ts'
+import type { LogScanner } from '../reading/log-reads.ts'
 import type { Choice } from './choice.ts'
 
 export interface SelectedOffsets {

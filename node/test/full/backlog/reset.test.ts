@@ -4,7 +4,7 @@ import { type SendOptions, sqliteStore, TerminalError } from '@quorate/client'
 import { expect, test, vi } from 'vitest'
 import { limits } from '../../../src/limits/limits.ts'
 import { Mover } from '../../../src/partition/dead-letters/mover.ts'
-import { BatchReader } from '../../../src/partition/leader/log-reads.ts'
+import { BatchReader } from '../../../src/partition/reading/log-reads.ts'
 import { backlogOf, countsOf, sendWith, statesOf } from '../../backlog/support/backlog.ts'
 import { jobs, numbersOf, range, type Scene, sceneOf } from '../../consuming/support/scene.ts'
 

@@ -4,8 +4,8 @@
 import type { OffsetGaps } from '@quorate/protocol/private'
 import type { ReadLimit, TimeRange } from '../../storage/log/log-view.ts'
 import { kept } from '../parts/kept.ts'
+import type { LeaderContext } from '../service/leader-service.ts'
 import { type BatchesRead, readBatches, readBefore } from './kept-reads.ts'
-import type { LeaderContext } from './leader-service.ts'
 import { findPosition, type OffsetPosition, type OffsetsAnswer } from './positions.ts'
 
 export class LogBrowser {

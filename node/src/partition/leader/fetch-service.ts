@@ -4,14 +4,14 @@
 
 import type { Chunks, ErrorCode, FetchReply, FetchRequest } from '@quorate/protocol'
 import { gapText } from '@quorate/protocol/private'
-import { limits } from '../limits/limits.ts'
-import { batchesOf, readableOf } from '../storage/log/compound-entry.ts'
-import type { LogEntry } from '../storage/log/log-entry.ts'
-import { readBatches } from './leader/kept-reads.ts'
-import type { LeaderAddress, LeaderContext, LeaderService } from './leader/leader-service.ts'
-import { readFailure } from './leader/log-reads.ts'
-import { type FetchCommand, refusedFetch } from './partition-message.ts'
-import { kept } from './parts/kept.ts'
+import { limits } from '../../limits/limits.ts'
+import { batchesOf, readableOf } from '../../storage/log/compound-entry.ts'
+import type { LogEntry } from '../../storage/log/log-entry.ts'
+import { type FetchCommand, refusedFetch } from '../interface/partition-message.ts'
+import { kept } from '../parts/kept.ts'
+import { readBatches } from '../reading/kept-reads.ts'
+import { readFailure } from '../reading/log-reads.ts'
+import type { LeaderAddress, LeaderContext, LeaderService } from '../service/leader-service.ts'
 
 export class FetchService implements LeaderService {
   readonly #leadership: LeaderContext

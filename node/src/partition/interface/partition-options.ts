@@ -2,15 +2,19 @@
 // callbacks and the settings of its topic. partition-supervisor.ts builds these options.
 
 import type { ReplicaId } from '@quorate/raft'
-import type { ClusterLevel } from '../limits/level.ts'
-import type { TopicMetadata } from '../metadata/state.ts'
-import type { TopicConfig } from '../metadata/topic-config.ts'
-import type { KnownLeader } from '../replication/leader-table.ts'
-import { type DesiredConfiguration, isInFlight, type ReplicasNow } from '../replication/places.ts'
-import type { RaftHost } from '../replication/raft-host.ts'
-import type { ShellOptions } from '../replication/shell-owner.ts'
-import type { LogEntry, ShardId, ShardKey } from '../storage/log/log-entry.ts'
-import type { PartitionMachine } from './machine/machine.ts'
+import type { ClusterLevel } from '../../limits/level.ts'
+import type { TopicMetadata } from '../../metadata/state.ts'
+import type { TopicConfig } from '../../metadata/topic-config.ts'
+import type { KnownLeader } from '../../replication/leader-table.ts'
+import {
+  type DesiredConfiguration,
+  isInFlight,
+  type ReplicasNow,
+} from '../../replication/places.ts'
+import type { RaftHost } from '../../replication/raft-host.ts'
+import type { ShellOptions } from '../../replication/shell-owner.ts'
+import type { LogEntry, ShardId, ShardKey } from '../../storage/log/log-entry.ts'
+import type { PartitionMachine } from '../machine/machine.ts'
 import type { SharedServices } from './shared-services.ts'
 
 interface PartitionEvents {

@@ -1,16 +1,16 @@
 // Serves Kafka's DeleteRecords at a partition's leader. It writes a log entry that raises the floor, the first offset
 // that clients can read (parts/floor.ts), and answers once that entry is applied. The request is idempotent, so a
 // client can retry it if the leader steps down.
-import { limits } from '../limits/limits.ts'
-import type { EntryRun } from '../replication/entry-run.ts'
-import { encodeLogStart } from '../replication/log-start.ts'
-import { EntryType } from '../storage/log/log-entry.ts'
-import type { DeliveryService } from './delivery/delivery-service.ts'
-import type { LeaderContext, LeaderService } from './leader/leader-service.ts'
-import { findPosition } from './leader/positions.ts'
-import type { BatchAdmission } from './machine/admission.ts'
-import type { DeleteRecordsCommand } from './partition-message.ts'
-import { floor } from './parts/floor.ts'
+import { limits } from '../../limits/limits.ts'
+import type { EntryRun } from '../../replication/entry-run.ts'
+import { encodeLogStart } from '../../replication/log-start.ts'
+import { EntryType } from '../../storage/log/log-entry.ts'
+import type { DeliveryService } from '../delivery/delivery-service.ts'
+import type { DeleteRecordsCommand } from '../interface/partition-message.ts'
+import type { BatchAdmission } from '../machine/admission.ts'
+import { floor } from '../parts/floor.ts'
+import { findPosition } from '../reading/positions.ts'
+import type { LeaderContext, LeaderService } from '../service/leader-service.ts'
 import type { PositionService } from './position-service.ts'
 
 export class FloorService implements LeaderService {

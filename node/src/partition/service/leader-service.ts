@@ -11,9 +11,9 @@ import type { EntryRun } from '../../replication/entry-run.ts'
 import type { RaftHost } from '../../replication/raft-host.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { Storage } from '../../storage/storage.ts'
+import type { BatchDecoder } from '../decoding/batch-decoder.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
 import type { ApplyResult, PartitionMachine } from '../machine/machine.ts'
-import type { BatchDecoder } from './batch-decoder.ts'
 
 /** The address at which clients reach a leader. */
 export interface LeaderAddress {

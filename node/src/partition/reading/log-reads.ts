@@ -21,11 +21,11 @@ import { type StoredBatch, sectionsOf } from '../../storage/log/compound-entry.t
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { ReadLimit } from '../../storage/log/log-view.ts'
 import { RepairableDamage } from '../../storage/shard-log/read-damage.ts'
+import { boundedRecord } from '../decoding/batch-decoder.ts'
 import { type KeptRange, kept } from '../parts/kept.ts'
+import type { LeaderContext } from '../service/leader-service.ts'
 import { firstThat } from '../tables/first-that.ts'
-import { boundedRecord } from './batch-decoder.ts'
 import { identifiedBatchesOf } from './identities.ts'
-import type { LeaderContext } from './leader-service.ts'
 import { type RawRecord, unpackRecords } from './packed-records.ts'
 import { type GroupBatch, isCompacted, survivorBatches } from './survivors.ts'
 

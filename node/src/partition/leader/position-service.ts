@@ -1,9 +1,9 @@
 // Answers queries for a partition's first offset, its end, or the offset at a time. The answers are
 // linearizable: each waits until Raft has confirmed the read and its index is applied.
-import { limits } from '../limits/limits.ts'
-import type { LeaderContext, LeaderService } from './leader/leader-service.ts'
-import { findPosition } from './leader/positions.ts'
-import type { OffsetsCommand } from './partition-message.ts'
+import { limits } from '../../limits/limits.ts'
+import type { OffsetsCommand } from '../interface/partition-message.ts'
+import { findPosition } from '../reading/positions.ts'
+import type { LeaderContext, LeaderService } from '../service/leader-service.ts'
 
 interface PendingPosition {
   readonly command: OffsetsCommand

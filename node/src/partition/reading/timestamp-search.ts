@@ -12,7 +12,7 @@ import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { TimestampSpan } from '../../storage/log/log-view.ts'
 import { noTimestamp, unknownTimestamp } from '../../storage/log/record-timestamps.ts'
 import { type KeptRange, kept } from '../parts/kept.ts'
-import type { LeaderContext } from './leader-service.ts'
+import type { LeaderContext } from '../service/leader-service.ts'
 import { readFailure, readRange } from './log-reads.ts'
 import { firstOffsetOf, type RawRecord } from './packed-records.ts'
 

@@ -1,11 +1,11 @@
 // Builds the description of one replica that `topic describe` shows.
 import type { ReplicaState } from '@quorate/protocol'
-import type { RaftHost } from '../replication/raft-host.ts'
-import type { ShardNodes } from '../replication/shard-nodes.ts'
-import { chainText } from '../storage/log/chain.ts'
-import type { ShardId } from '../storage/log/log-entry.ts'
-import type { PartitionMachine } from './machine/machine.ts'
-import { kept } from './parts/kept.ts'
+import type { RaftHost } from '../../replication/raft-host.ts'
+import type { ShardNodes } from '../../replication/shard-nodes.ts'
+import { chainText } from '../../storage/log/chain.ts'
+import type { ShardId } from '../../storage/log/log-entry.ts'
+import type { PartitionMachine } from '../machine/machine.ts'
+import { kept } from '../parts/kept.ts'
 
 /** The state as the API shows it, with the shard it belongs to. */
 export type ShardReplicaState = ReplicaState & ShardId
