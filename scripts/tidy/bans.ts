@@ -15,7 +15,7 @@ interface Ban {
 
 const product = /^(?:protocol|raft|actors|client|node|backup|laboratory|cli|quorate)\/src\//
 const sansIo =
-  /^(?:(?:protocol|raft|actors)\/src|node\/src\/(?:partition|metadata|replication|handlers|access|core-messaging|mesh|storage)|laboratory\/src\/(?:simulator(?!\/report)|self-test(?!\/(?:processes|runs|trace))))\//
+  /^(?:(?:protocol|raft|actors)\/src|node\/src\/(?:partition|metadata|replication|handlers|access|core-messaging|mesh|storage|scheduling)|laboratory\/src\/(?:simulator(?!\/report)|self-test(?!\/(?:processes|runs|trace))))\//
 /** Matches the files that may use real IO and clocks: the entry point `main.ts`, and those that end in `.io.ts`. */
 const realWorld = /(?:\/main|\.io)\.ts$/
 const cliOrRealWorld = new RegExp(

@@ -44,7 +44,8 @@ const layersOf: Readonly<Record<string, readonly string[]>> = {
       'metadata',
       'replication',
     ],
-    ...['core-messaging', 'mesh', 'storage', 'access', 'api', 'limits', 'text', 'observe', ''],
+    ...['core-messaging', 'mesh', 'storage', 'access', 'api', 'scheduling'],
+    ...['limits', 'text', 'observe', ''],
   ],
   laboratory: ['self-test', 'testing', 'simulator'],
 }

@@ -2,7 +2,7 @@
 // valid.
 
 import type { CallResult } from '@quorate/node/api/request'
-import type { Task } from '@quorate/node/api/task'
+import type { Task } from '@quorate/node/scheduling/task'
 import type { PublicPlan } from '@quorate/node/storage/folder/plan'
 import type { ShardId } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'

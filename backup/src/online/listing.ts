@@ -2,7 +2,7 @@
 // describe topics, and also while replicas are moving.
 
 import type { CallResult } from '@quorate/node/api/request'
-import { all, type Task } from '@quorate/node/api/task'
+import { all, type Task } from '@quorate/node/scheduling/task'
 import { type ShardId, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import type { QuorateError } from '@quorate/protocol'
 import type { BackupLogsReply } from '@quorate/protocol/private'

@@ -3,9 +3,9 @@
 // the same on every replica, so each piece may come from another one.
 
 import type { CallResult } from '@quorate/node/api/request'
-import type { Task } from '@quorate/node/api/task'
 import type { BackupPiece } from '@quorate/node/replication/backup-piece'
 import { decodeEntries } from '@quorate/node/replication/repair-codec'
+import type { Task } from '@quorate/node/scheduling/task'
 import { chainText, sameChain } from '@quorate/node/storage/log/chain'
 import type { ShardId } from '@quorate/node/storage/log/log-entry'
 import { type LogMark, logBeginMark } from '@quorate/node/storage/log/log-view'

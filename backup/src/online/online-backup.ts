@@ -1,8 +1,8 @@
 // Backs up a running cluster. It copies what the logs contain already, takes a cut, and then copies each log up to its
 // index in the cut. Retention never waits for it, so a cut may become unusable, and the backup then takes another.
 
-import { all, runTask, sleep, type Task } from '@quorate/node/api/task'
 import { required } from '@quorate/node/observe/invariants'
+import { all, runTask, sleep, type Task } from '@quorate/node/scheduling/task'
 import {
   metadataKey,
   metadataShard,

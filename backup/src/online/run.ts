@@ -2,7 +2,7 @@
 // reaches a task after the run has ended, so nothing touches the directory from then on.
 import type { Host, TimerHandle } from '@quorate/actors'
 import type { CallResult } from '@quorate/node/api/request'
-import { sleep, type Task, type TaskHost, waitFor } from '@quorate/node/api/task'
+import { sleep, type Task, type TaskHost, waitFor } from '@quorate/node/scheduling/task'
 import { type Chunks, type ErrorCode, joinChunks, QuorateError } from '@quorate/protocol'
 import {
   type OperationAttempt,

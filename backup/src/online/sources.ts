@@ -2,8 +2,8 @@
 // come first, because a leader also serves producers and consumers.
 
 import type { CallResult } from '@quorate/node/api/request'
-import { sleep, type Task, waitFor } from '@quorate/node/api/task'
 import { type BackupPiece, decodeBackupPiece } from '@quorate/node/replication/backup-piece'
+import { sleep, type Task, waitFor } from '@quorate/node/scheduling/task'
 import { type ShardId, shardKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
 import type { BackupReadRequest } from '@quorate/protocol/private'

@@ -3,7 +3,7 @@
 
 import type { Host } from '@quorate/actors'
 import { invariant } from '../observe/invariants.ts'
-import { FairQueue, sourceOf } from './fair-queue.ts'
+import { FairQueue, sourceOf } from '../scheduling/fair-queue.ts'
 
 /** Each step admits `perStep` handshakes, which makes 200 a second. */
 const stepMs = 50

@@ -5,7 +5,8 @@
 import type { Host } from '@quorate/actors'
 import { ownerName } from '@quorate/protocol/private'
 import type { Caller, Login } from '../api/caller.ts'
-import { sourceOf } from './fair-queue.ts'
+import { sourceOf } from '../scheduling/fair-queue.ts'
+import { TimeShares } from '../scheduling/time-shares.ts'
 import type { Guard } from './guard.ts'
 import { Handshakes } from './handshakes.ts'
 import { type ClusterSecrets, verifyOwnerProof } from './owner.ts'
@@ -13,7 +14,6 @@ import { type PasswordDependencies, type PasswordResult, Passwords } from './pas
 import { hasRole } from './rights.ts'
 import { type ScramChallenge, type ScramHash, scramChallenge, verifyScramProof } from './scram.ts'
 import type { AccessTable, User } from './table.ts'
-import { TimeShares } from './time-shares.ts'
 import { equalSecrets, isNkeySignature, signClaims, tokenVerifier } from './verifiers.ts'
 
 /** What a client presents in order to log in. The `password` of a user may also be that user's token. */

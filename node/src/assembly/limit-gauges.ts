@@ -31,9 +31,9 @@ import { offsetBytes, stringBytes } from '../partition/parts/kafka-change.ts'
 import { kafkaGroups } from '../partition/parts/kafka-groups.ts'
 import { timers } from '../partition/parts/timers.ts'
 import type { LeaderContext } from '../partition/service/leader-service.ts'
+import type { Steps } from '../scheduling/steps.ts'
 import { defaultDiskReserveBytes } from '../storage/folder/options.ts'
 import { shardKey } from '../storage/log/log-entry.ts'
-import type { Steps } from '../text/steps.ts'
 import type { NodeParts } from './node-parts.ts'
 
 export type GaugeSources = Pick<

@@ -7,8 +7,8 @@
 import type { Socket } from 'node:net'
 import { type FabricConnection, NatsBus, SocketMessage } from '@quorate/client/private'
 import { type Chunks, chunksOf } from '@quorate/protocol'
+import { pacedListener } from '../scheduling/paced-reading.io.ts'
 import { MessageReader } from './message-reader.io.ts'
-import { pacedListener } from './paced-reading.io.ts'
 
 /** The part of the client's `ProtocolHandler` that the bus uses. Each reconnection replaces `transport` and `parser`. */
 interface ClientInternals {

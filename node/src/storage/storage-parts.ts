@@ -2,9 +2,9 @@
 // scrubber, the free-space monitor, and the state that they share. storage.ts uses them.
 import type { ActorRef } from '@quorate/actors'
 import type { WorkName } from '../observe/background-work.ts'
+import { IoGate } from '../scheduling/io-gate.ts'
 import type { Disk, DiskError } from './disk/disk.ts'
 import { DiskSpaceActor, type DiskSpaceMessage } from './disk/disk-space.ts'
-import { IoGate } from './disk/io-gate.ts'
 import { OpenFiles } from './disk/open-files.ts'
 import { Pending } from './disk/pending.ts'
 import { Remover } from './disk/remover.ts'

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { Allowance } from '../../src/access/allowance.ts'
-import { type Payer, TimeShares } from '../../src/access/time-shares.ts'
 import type { Login } from '../../src/api/caller.ts'
-import { runTask, Signal, type Task } from '../../src/api/task.ts'
-import type { Steps } from '../../src/text/steps.ts'
+import { Allowance } from '../../src/scheduling/allowance.ts'
+import type { Steps } from '../../src/scheduling/steps.ts'
+import { runTask, Signal, type Task } from '../../src/scheduling/task.ts'
+import { type Payer, TimeShares } from '../../src/scheduling/time-shares.ts'
 
 const loginOf = (user: string): Login => ({ user, credential: 1 })
 const payerOf = (user: string): Payer => ({ login: loginOf(user), door: 'nats', peer: 'peer' })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { TimeShares } from '../../src/access/time-shares.ts'
 import { FanOutQueue } from '../../src/doors/nats/fan-out-queue.ts'
+import { TimeShares } from '../../src/scheduling/time-shares.ts'
 
 test('writes that do not fit into a turn wait, count as backlog, and keep their order', () => {
   let nowMs = 0

@@ -1,12 +1,12 @@
 // The assertions of the doors and of access control fail when the node's own code breaks a precondition.
 
 import { expect, test, vi } from 'vitest'
-import { Allowance } from '../../src/access/allowance.ts'
 import { Audit } from '../../src/access/audit.ts'
 import { Guard } from '../../src/access/guard.ts'
 import { Logins } from '../../src/access/logins.ts'
 import { CurrentAccess } from '../../src/access/table.ts'
 import { Router } from '../../src/doors/http/router.ts'
+import { Allowance } from '../../src/scheduling/allowance.ts'
 import { lockedTable } from './http-api-door.ts'
 import { MemoryDoor } from './memory-door.ts'
 

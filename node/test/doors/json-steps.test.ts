@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { JsonSyntaxError, namesOf, parseJson, type Verbatim } from '../../src/text/json-steps.ts'
-import { finished } from '../../src/text/steps.ts'
+import { JsonSyntaxError, namesOf, parseJson, type Verbatim } from '../../src/api/json-steps.ts'
+import { finished } from '../../src/scheduling/steps.ts'
 
 const parsed = (text: string, verbatim?: Verbatim): unknown => finished(parseJson(text, verbatim))
 const values = fc.jsonValue({ maxDepth: 4 })

@@ -2,11 +2,11 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import { sourceOf } from '../../src/access/fair-queue.ts'
 import { ownerField, ownerLogin } from '../../src/access/owner.ts'
 import { Throttle } from '../../src/access/throttle.ts'
 import { jsonReply, type WireRequest } from '../../src/doors/nats/wire.ts'
 import type { MeshAcceptor } from '../../src/mesh/inbox.ts'
+import { sourceOf } from '../../src/scheduling/fair-queue.ts'
 import {
   ada,
   certificate,

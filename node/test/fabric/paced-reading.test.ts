@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { PassThrough } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { pacedListener } from '../../src/fabric/paced-reading.io.ts'
+import { pacedListener } from '../../src/scheduling/paced-reading.io.ts'
 
 /** Reads a burst whose slices take `sliceMs` each. Returns the number of slices in each turn of the event loop. */
 async function slicesByTurn(sliceMs: number): Promise<number[]> {

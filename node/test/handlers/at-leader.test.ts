@@ -3,10 +3,10 @@ import { beforeEach, describe, expect, test } from 'vitest'
 import type { DoorKind } from '../../src/api/caller.ts'
 import { ConnectedCaller } from '../../src/api/caller.ts'
 import type { ApiRequest } from '../../src/api/request.ts'
-import { runTask } from '../../src/api/task.ts'
 import { errorReply, jsonReply } from '../../src/doors/nats/wire.ts'
 import { atLeader, type LocalOutcome } from '../../src/handlers/common/leaders.ts'
 import { limits } from '../../src/limits/limits.ts'
+import { runTask } from '../../src/scheduling/task.ts'
 import { FakeNode } from './fake-node.ts'
 
 describe('at the leader', () => {

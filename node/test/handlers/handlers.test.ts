@@ -17,7 +17,7 @@ import type {
   PartitionMessage,
   WriteCommand,
 } from '../../src/partition/interface/partition-message.ts'
-import { finished } from '../../src/text/steps.ts'
+import { finished } from '../../src/scheduling/steps.ts'
 import { batchOf } from '../partition/log-builder.ts'
 import { FakeNode, jsonBytes, TestRequest } from './fake-node.ts'
 

@@ -1,10 +1,10 @@
 // The pacing of a node's part of reports, with a clock that only their steps advance.
 import { expect, test } from 'vitest'
-import { overdueMs, turnMs } from '../../src/access/time-shares.ts'
-import { runTask } from '../../src/api/task.ts'
-import { pacedReportsMax, ReportPacer } from '../../src/handlers/common/report-pacer.ts'
 import type { MeteredReplica } from '../../src/partition/activity/replica-meter.ts'
-import { finished, mapInSteps } from '../../src/text/steps.ts'
+import { pacedReportsMax, ReportPacer } from '../../src/scheduling/report-pacer.ts'
+import { finished, mapInSteps } from '../../src/scheduling/steps.ts'
+import { runTask } from '../../src/scheduling/task.ts'
+import { overdueMs, turnMs } from '../../src/scheduling/time-shares.ts'
 import { noGroups } from '../partition/no-groups.ts'
 
 function rig() {

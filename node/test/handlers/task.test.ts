@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { QuorateError } from '@quorate/protocol'
 import { expect, test } from 'vitest'
+import { inBackground, servedBy } from '../../src/handlers/common/peer-calls.ts'
 import {
   all,
   deadlineIn,
@@ -14,8 +15,7 @@ import {
   waitFor,
   withDeadline,
   within,
-} from '../../src/api/task.ts'
-import { inBackground, servedBy } from '../../src/handlers/common/peer-calls.ts'
+} from '../../src/scheduling/task.ts'
 import { FakeNode } from './fake-node.ts'
 
 function started(task: Task<unknown>, deadlineMs?: number) {
@@ -178,7 +178,7 @@ test('a refusal that ends a background task is logged, because it is not a reply
 
 test('a timer that has lost a race does not keep the result in memory', () => {
   const program = `
-    import { runTask, sleep, within } from '${new URL('../../src/api/task.ts', import.meta.url)}'
+    import { runTask, sleep, within } from '${new URL('../../src/scheduling/task.ts', import.meta.url)}'
     const timers = []
     let result
     function* read() {

@@ -1,7 +1,7 @@
 // Thousands of requests can wait for the same metadata read, or for replies from the other nodes. When they resume, their
 // work must be spread over several turns of the event loop, so that it does not delay heartbeats.
 import { expect, test } from 'vitest'
-import { TimeShares } from '../../src/access/time-shares.ts'
+import { TimeShares } from '../../src/scheduling/time-shares.ts'
 import { FakeNode, TestRequest } from './fake-node.ts'
 
 test.each(['list', 'diagnose'] as const)(

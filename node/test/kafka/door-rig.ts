@@ -3,7 +3,6 @@
 
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
 import type { Caller } from '../../src/api/caller.ts'
-import { resultOf } from '../../src/api/task.ts'
 import type { KafkaExchange } from '../../src/doors/kafka/apis/context.ts'
 import { adapters } from '../../src/doors/kafka/apis/table.ts'
 import type { KafkaDoorLimits } from '../../src/doors/kafka/limits.ts'
@@ -16,6 +15,7 @@ import type {
 import { readResponse } from '../../src/doors/kafka/wire/reader.ts'
 import { writeRequest } from '../../src/doors/kafka/wire/writer.ts'
 import type { NetworkLink } from '../../src/mesh/network.ts'
+import { resultOf } from '../../src/scheduling/task.ts'
 import { GuardedDoor, type GuardedOptions, hashMs } from '../doors/guarded-door.ts'
 import { MemoryLink } from '../doors/memory-door.ts'
 import type { TestCluster } from '../node/cluster.ts'

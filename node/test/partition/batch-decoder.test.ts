@@ -3,13 +3,13 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { chunksOf, decodeBatch, encodeBatch, type WalkedBatch } from '@quorate/protocol'
 import { headerCount, noProducer } from '@quorate/protocol/private'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { TimeShares } from '../../src/access/time-shares.ts'
 import {
   BatchDecoder,
   boundedRecord,
   shownHeadersMax,
 } from '../../src/partition/decoding/batch-decoder.ts'
 import { inflater } from '../../src/partition/decoding/inflater.io.ts'
+import { TimeShares } from '../../src/scheduling/time-shares.ts'
 import { kafkaBatch } from '../kafka/batches.ts'
 
 const host = { monotonicMs: () => performance.now(), nextTurn: setImmediate }

@@ -1,7 +1,7 @@
 // Runs long tasks in actors, on an event loop that the test turns. Time passes only while a step runs,
 // and while the loop has nothing to do but wait for a timer.
 import { expect, test } from 'vitest'
-import { Pacer } from '../../src/partition/leader/pacer.ts'
+import { Pacer } from '../../src/scheduling/pacer.ts'
 
 /**
  * Runs tasks that take three steps each. Each string in `actors` is one actor, and each of its letters is a task. Returns

@@ -2,7 +2,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test } from 'vitest'
-import { IoGate } from '../../src/storage/disk/io-gate.ts'
+import { IoGate } from '../../src/scheduling/io-gate.ts'
 import { SegmentMove } from '../../src/storage/segments/segment-move.ts'
 import { makeRecords, metadata, smallOptions, TestNode } from './harness.ts'
 

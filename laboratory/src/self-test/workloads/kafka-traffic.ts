@@ -2,7 +2,7 @@
 // more client, the auditor, asks for offsets, and tries to commit as members that have been fenced. The clients keep
 // their state when they move to a restored cluster, like applications that keep running during a restore.
 
-import { sleep, type Task, waitFor } from '@quorate/node/api/task'
+import { sleep, type Task, waitFor } from '@quorate/node/scheduling/task'
 import { apiSubject, type GroupDescribeReply } from '@quorate/protocol'
 import { backoffMs, type KafkaStage, SimulatedKafkaClient } from '../clients/kafka/client.ts'
 import { groupStyles, SimulatedKafkaGroup } from '../clients/kafka/group.ts'

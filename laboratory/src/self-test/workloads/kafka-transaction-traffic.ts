@@ -2,11 +2,11 @@
 // for the ends of the partitions meanwhile. checkers/kafka-transaction-ledger.ts judges what they all see.
 
 import { reportIn } from '@quorate/backup/replay/report'
-import { sleep, type Task } from '@quorate/node/api/task'
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { limits } from '@quorate/node/limits/limits'
 import { changesOf } from '@quorate/node/partition/parts/change-codec'
 import { kafkaGroups } from '@quorate/node/partition/parts/kafka-groups'
+import { sleep, type Task } from '@quorate/node/scheduling/task'
 import { EntryType, parseShardKey } from '@quorate/node/storage/log/log-entry'
 import type { TopicDescription } from '@quorate/protocol'
 import { losses } from '../../simulator/plan/plan-backup.ts'

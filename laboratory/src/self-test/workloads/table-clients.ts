@@ -1,6 +1,6 @@
 // The clients of a fault plan's compacted topic: writers of every kind of record, a native group, and readers of both
 // protocols that start over again and again. checkers/table-ledger.ts judges what they receive.
-import type { Task } from '@quorate/node/api/task'
+import type { Task } from '@quorate/node/scheduling/task'
 import { type QuorateError, splitBatches } from '@quorate/protocol'
 import { type TableLedger, tableRecordsIn } from '../../simulator/checkers/table-ledger.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'

@@ -2,8 +2,8 @@
 // request and returns its reply, both as JSON.
 
 import type { JsonSchema } from '@quorate/protocol/private'
-import type { Verbatim } from '../../text/json-steps.ts'
-import type { Steps } from '../../text/steps.ts'
+import type { Verbatim } from '../../api/json-steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
 import type { ReceivedRequest } from './json-body.ts'
 import type { RequestFields } from './parameters.ts'
 import type { ApiAnswer } from './statuses.ts'

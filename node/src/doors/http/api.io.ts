@@ -6,7 +6,7 @@ import { performance } from 'node:perf_hooks'
 import { QuorateError } from '@quorate/protocol'
 import { httpApiPrefix } from '@quorate/protocol/private'
 import type { EventLog } from '../../observe/log.ts'
-import type { Steps } from '../../text/steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
 import { ConsoleFiles, pageText } from './console-files.io.ts'
 import { setCookie } from './cookie.ts'
 import {

@@ -10,7 +10,7 @@ import {
   operationOf,
   validated,
 } from '@quorate/protocol/private'
-import type { Steps } from '../../text/steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
 import type { Adapter } from './adapter.ts'
 import type { ReceivedRequest } from './json-body.ts'
 import { acknowledge, acknowledgeBatch, extend, fail, leasedValue } from './lease-adapters.ts'

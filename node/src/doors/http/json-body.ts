@@ -1,10 +1,10 @@
 // Parses the body of a request to the HTTP API, which is always a JSON object. It does no IO.
 
 import { QuorateError } from '@quorate/protocol'
+import { JsonSyntaxError, parseJson, type Verbatim } from '../../api/json-steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
 import { encodingOf, utf8Text } from '../../text/encoding.ts'
-import { JsonSyntaxError, parseJson, type Verbatim } from '../../text/json-steps.ts'
 import { isJsonObject, shownJson } from '../../text/shown-json.ts'
-import type { Steps } from '../../text/steps.ts'
 import { invalid, type RequestFields } from './parameters.ts'
 import { HttpError } from './statuses.ts'
 

@@ -5,7 +5,7 @@
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
-import { FairQueue, sourceOf } from '../../access/fair-queue.ts'
+import { FairQueue, sourceOf } from '../../scheduling/fair-queue.ts'
 
 const sliceBytes = 1024
 /** A body is only copied, so its slices may be larger. */

@@ -4,7 +4,7 @@
 import { QuorateError } from '@quorate/protocol'
 import type { RoleName } from '@quorate/protocol/private'
 import { printableJson } from '../../observe/printable.ts'
-import type { Steps } from '../../text/steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
 import { Router } from './router.ts'
 
 export interface HealthCheck {

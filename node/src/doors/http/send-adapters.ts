@@ -23,10 +23,10 @@ import {
   sent,
   validated,
 } from '@quorate/protocol/private'
+import { namesOf } from '../../api/json-steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
 import { bytesOfBase64 } from '../../text/encoding.ts'
-import { namesOf } from '../../text/json-steps.ts'
 import { isJsonObject, mustBe } from '../../text/shown-json.ts'
-import type { Steps } from '../../text/steps.ts'
 import type { Adapter } from './adapter.ts'
 import type { ReceivedRequest } from './json-body.ts'
 import { checkName, invalid, type RequestFields, shown } from './parameters.ts'

@@ -2,11 +2,11 @@
 // and requests.ts serves them. An exception closes only this connection.
 
 import type { Chunks } from '@quorate/protocol'
-import { sourceOf } from '../../access/fair-queue.ts'
-import type { Payer } from '../../access/time-shares.ts'
 import { ConnectedCaller } from '../../api/caller.ts'
-import { runTask } from '../../api/task.ts'
 import { type LinkHandlers, type NetworkLink, tlsHandshakeByte } from '../../mesh/network.ts'
+import { sourceOf } from '../../scheduling/fair-queue.ts'
+import { runTask } from '../../scheduling/task.ts'
+import type { Payer } from '../../scheduling/time-shares.ts'
 import { handshakeProblem, TlsUpgrade } from '../common/tls-upgrade.ts'
 import type { CloseCause, KafkaDoorContext } from './door-context.ts'
 import { KafkaPipeline } from './pipeline.ts'

@@ -1,13 +1,13 @@
 // Defines what all connections of the Kafka door share, and the reasons for which the door closes one.
 
 import type { Host } from '@quorate/actors'
-import type { FairQueue } from '../../access/fair-queue.ts'
 import type { Guard } from '../../access/guard.ts'
 import type { Logins } from '../../access/logins.ts'
 import type { Dispatch } from '../../api/request.ts'
-import type { TaskHost } from '../../api/task.ts'
 import type { Certificate } from '../../mesh/network.ts'
 import type { EventLog } from '../../observe/log.ts'
+import type { FairQueue } from '../../scheduling/fair-queue.ts'
+import type { TaskHost } from '../../scheduling/task.ts'
 import type { KafkaAdapters } from './apis/context.ts'
 import type { FetchBuffers } from './apis/fetch-buffers.ts'
 import type { FrameBudget } from './budget.ts'

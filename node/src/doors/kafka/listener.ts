@@ -3,7 +3,6 @@
 // directly. All connections share the context that is built here.
 
 import type { QuorateError } from '@quorate/protocol'
-import { FairQueue } from '../../access/fair-queue.ts'
 import {
   type LinkHandlers,
   type Listener,
@@ -11,6 +10,7 @@ import {
   type Network,
   type NetworkLink,
 } from '../../mesh/network.ts'
+import { FairQueue } from '../../scheduling/fair-queue.ts'
 import { rationedLog } from '../common/rationed-log.ts'
 import { FetchBuffers } from './apis/fetch-buffers.ts'
 import { FrameBudget } from './budget.ts'

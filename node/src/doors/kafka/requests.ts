@@ -4,7 +4,7 @@
 import { type Chunks, chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
 import type { ConnectedCaller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
-import type { Task } from '../../api/task.ts'
+import type { Task } from '../../scheduling/task.ts'
 import { servedVersions, unservedApis, versionRefusal } from './api-versions.ts'
 import type { AdaptedApi } from './apis/context.ts'
 import type { CloseCause, KafkaDoorContext } from './door-context.ts'

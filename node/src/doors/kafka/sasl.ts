@@ -6,7 +6,7 @@ import type { Authentication, Credentials, LoginResult, Logins } from '../../acc
 import type { ScramChallenge } from '../../access/scram.ts'
 import type { ConnectedCaller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
-import { type Task, waitFor } from '../../api/task.ts'
+import { type Task, waitFor } from '../../scheduling/task.ts'
 import type { CloseCause } from './door-context.ts'
 import type { KafkaResponse } from './wire/messages.ts'
 

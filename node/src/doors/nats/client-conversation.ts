@@ -18,7 +18,7 @@ import {
 } from '../../core-messaging/subscription.ts'
 import type { NetworkLink } from '../../mesh/network.ts'
 import { invariant } from '../../observe/invariants.ts'
-import type { Steps } from '../../text/steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
 import { ClientRequests } from './client-requests.ts'
 import { ClientSubscription, type Subscriber } from './client-subscription.ts'
 import { defaultConnectOptions, type NatsConnectOptions } from './connect-options.ts'

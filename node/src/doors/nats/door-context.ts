@@ -1,7 +1,6 @@
 // Defines what all connections of the NATS door share: the node's INFO fields, the router, the handlers, the limits
 // and the counters. listener.ts builds it.
 
-import type { FairQueue } from '../../access/fair-queue.ts'
 import type { Guard } from '../../access/guard.ts'
 import type { Logins } from '../../access/logins.ts'
 import type { LocalSubscriptions } from '../../core-messaging/local-subscriptions.ts'
@@ -9,6 +8,7 @@ import type { CoreRouter } from '../../core-messaging/router.ts'
 import type { MeshAcceptor } from '../../mesh/inbox.ts'
 import type { Certificate } from '../../mesh/network.ts'
 import type { EventLog } from '../../observe/log.ts'
+import type { FairQueue } from '../../scheduling/fair-queue.ts'
 import type { NatsDoorLimits } from './limits.ts'
 import type { WireHandler } from './wire.ts'
 

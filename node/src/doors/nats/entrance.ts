@@ -3,11 +3,11 @@
 // once it has become a client or a peer.
 
 import type { NatsParser } from '@quorate/protocol'
-import { sourceOf } from '../../access/fair-queue.ts'
 import type { Authentication, LoginResult } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
 import { type NetworkLink, type TlsSession, tlsHandshakeByte } from '../../mesh/network.ts'
 import { invariant } from '../../observe/invariants.ts'
+import { sourceOf } from '../../scheduling/fair-queue.ts'
 import { handshakeProblem, TlsUpgrade } from '../common/tls-upgrade.ts'
 import { authorizationViolation, credentialsOf } from './connect-options.ts'
 import type { DoorContext, EndReason } from './door-context.ts'

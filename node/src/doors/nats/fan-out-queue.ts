@@ -1,8 +1,8 @@
 // Holds the writes to one client that wait for its user's share of the node's time. One message can match 100,000
 // subscriptions of a connection, and writing it to all of them at once would delay heartbeats until an election starts.
 
-import type { Payer, TimeShares } from '../../access/time-shares.ts'
 import { invariant, required } from '../../observe/invariants.ts'
+import type { Payer, TimeShares } from '../../scheduling/time-shares.ts'
 
 /** Writes a message to the subscription `id`. It must not throw. */
 type Write<Message> = (id: string, message: Message) => void

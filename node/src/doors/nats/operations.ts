@@ -26,11 +26,11 @@ import {
   type Verb,
 } from '@quorate/protocol'
 import { operationOf, type ReplyOf, type RequestOf, validated } from '@quorate/protocol/private'
-import type { TimeShares } from '../../access/time-shares.ts'
 import type { PeerInvocation } from '../../api/peers.ts'
 import type { Precheck } from '../../api/precheck.ts'
 import type { Dispatch } from '../../api/request.ts'
-import { finished, type Steps } from '../../text/steps.ts'
+import { finished, type Steps } from '../../scheduling/steps.ts'
+import type { TimeShares } from '../../scheduling/time-shares.ts'
 import { backupPieceReply, readableFetchReply } from './older-clients.ts'
 import { onBehalfHeader, onBehalfOf } from './on-behalf.ts'
 import {

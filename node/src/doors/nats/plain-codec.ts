@@ -37,8 +37,8 @@ import {
 import { invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { required } from '../../observe/invariants.ts'
+import type { Steps } from '../../scheduling/steps.ts'
 import { utf8Text } from '../../text/encoding.ts'
-import type { Steps } from '../../text/steps.ts'
 import { counted } from '../../text/units.ts'
 import { jsonBodyInSteps, jsonReply, type WireReply, type WireRequest } from './wire.ts'
 

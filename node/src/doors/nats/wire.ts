@@ -16,11 +16,11 @@ import {
 } from '@quorate/protocol'
 import { utf8Bytes } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
+import { JsonSyntaxError, parseJson } from '../../api/json-steps.ts'
 import { invalidRequest } from '../../api/request.ts'
 import type { CoreMessage } from '../../core-messaging/subscription.ts'
-import { JsonSyntaxError, parseJson } from '../../text/json-steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
 import { isJsonObject } from '../../text/shown-json.ts'
-import type { Steps } from '../../text/steps.ts'
 
 export interface ReadonlyHeaders {
   /** Returns the first value of a header. The name is case-insensitive. */

@@ -17,7 +17,7 @@ import {
 } from '../../access/rotation.ts'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
-import { unwrap } from '../../api/task.ts'
+import { unwrap } from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { synchronize } from '../common/metadata.ts'
 import { callEach, callPeer } from '../common/peer-calls.ts'

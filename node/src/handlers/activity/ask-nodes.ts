@@ -2,8 +2,8 @@
 // waits only briefly, and not at all for a node that is known to be down.
 
 import type { PeerMethod } from '../../api/peers.ts'
-import type { Task } from '../../api/task.ts'
 import { stepAt } from '../../observe/time-series.ts'
+import type { Task } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { callEach } from '../common/peer-calls.ts'
 

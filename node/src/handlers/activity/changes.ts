@@ -2,7 +2,7 @@
 // none yet. It asks no other node.
 
 import type { ApiRequest } from '../../api/request.ts'
-import { waitFor } from '../../api/task.ts'
+import { waitFor } from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 
 /** How long a woken request waits for more changes, so that a failover does not cause one reply for each partition. */

@@ -12,7 +12,6 @@ import { QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
-import { all, race, sleep, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
@@ -22,6 +21,7 @@ import {
   notConfirmed,
   notReady,
 } from '../../partition/cut/node-pause.ts'
+import { all, race, sleep, type Task } from '../../scheduling/task.ts'
 import { type ShardId, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { applyChange, synchronize } from '../common/metadata.ts'

@@ -3,8 +3,8 @@
 // that moment would make a healthy cluster fail `cluster status --check` or `can-stop`.
 
 import type { AnyRequest } from '../../api/request.ts'
-import { deadlineIn, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
+import { deadlineIn, type Task } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { mayHaveQuorum } from '../common/metadata.ts'
 

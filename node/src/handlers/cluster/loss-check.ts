@@ -3,14 +3,14 @@
 
 import { QuorateError } from '@quorate/protocol'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
-import type { Task } from '../../api/task.ts'
 import { isInFlight } from '../../replication/places.ts'
+import { mapInSteps, type Steps } from '../../scheduling/steps.ts'
+import type { Task } from '../../scheduling/task.ts'
 import {
   lostOnlyReplicaText,
   lostQuorumText,
   type PartitionAtStake,
 } from '../../text/replica-loss.ts'
-import { mapInSteps, type Steps } from '../../text/steps.ts'
 import { askNodes } from '../activity/ask-nodes.ts'
 import { type RowAnswers, summarizer } from '../activity/partitions.ts'
 import { replicaRowsMethod } from '../activity/replica-rows.ts'

@@ -10,13 +10,13 @@ import {
 } from '@quorate/protocol'
 import { kafkaTopicName } from '@quorate/protocol/private'
 import { type AnyRequest, type ApiRequest, invalidRequest } from '../../api/request.ts'
-import type { Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { kafkaTopicOf } from '../../metadata/kafka-groups.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import { regrowthMoves } from '../../metadata/planner.ts'
 import { type ReplicaMove, rebalance } from '../../metadata/rebalance.ts'
 import type { MetadataState, NodeRecord } from '../../metadata/state.ts'
+import type { Task } from '../../scheduling/task.ts'
 import { isMember, type PlanMember } from '../../storage/folder/plan.ts'
 import {
   metadataKey,

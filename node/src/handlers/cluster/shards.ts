@@ -3,7 +3,6 @@
 
 import { s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import { all, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import {
   hasVoter,
@@ -12,8 +11,9 @@ import {
   missingNodes,
   withoutNodesDown,
 } from '../../replication/shard-health.ts'
+import type { Steps } from '../../scheduling/steps.ts'
+import { all, type Task } from '../../scheduling/task.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
-import type { Steps } from '../../text/steps.ts'
 import type { LedShard, Needs } from '../common/context.ts'
 import { callUnlessSilent, servedBy } from '../common/peer-calls.ts'
 

@@ -1,8 +1,8 @@
 // Reads the stored batch of one record, for the operations that name a record by its offset.
 
 import { QuorateError } from '@quorate/protocol'
-import { resultOf, type Task } from '../../api/task.ts'
 import type { LogBrowser } from '../../partition/reading/log-browser.ts'
+import { resultOf, type Task } from '../../scheduling/task.ts'
 import type { StoredBatch } from '../../storage/log/compound-entry.ts'
 
 /** Reads the batch that has the record at this offset. Throws QUORATE_OFFSET_OUT_OF_RANGE if there is no such record. */

@@ -3,8 +3,8 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { isByTimestamp } from '@quorate/protocol/private'
-import type { Task } from '../../api/task.ts'
 import { sizeLevel } from '../../limits/level.ts'
+import type { Task } from '../../scheduling/task.ts'
 import type { Needs } from './context.ts'
 import { reachLevel } from './metadata.ts'
 

@@ -1,6 +1,6 @@
 // Limits how many log reads one request has in progress.
 
-import { all, sleep, type Task, within } from '../../api/task.ts'
+import { all, sleep, type Task, within } from '../../scheduling/task.ts'
 
 const readsAtOnce = 16
 

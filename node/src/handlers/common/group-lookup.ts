@@ -3,12 +3,12 @@
 
 import { type DecodedRecord, QuorateError } from '@quorate/protocol'
 import type { AnyRequest } from '../../api/request.ts'
-import { type Task, waitFor } from '../../api/task.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { kafkaTopicOf } from '../../metadata/kafka-groups.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { required } from '../../observe/invariants.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
+import { type Task, waitFor } from '../../scheduling/task.ts'
 import type { Needs } from './context.ts'
 import { checkProtocol } from './group-protocol.ts'
 import { synchronize } from './metadata.ts'

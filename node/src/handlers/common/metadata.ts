@@ -5,6 +5,10 @@ import { QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, CallResult } from '../../api/request.ts'
+import { limits } from '../../limits/limits.ts'
+import type { CommandReply } from '../../metadata/machine.ts'
+import type { ProposalResult } from '../../metadata/metadata-message.ts'
+import type { MetadataRequest } from '../../metadata/metadata-request.ts'
 import {
   type Deadline,
   deadlineIn,
@@ -12,11 +16,7 @@ import {
   unwrap,
   waitFor,
   waitInShare,
-} from '../../api/task.ts'
-import { limits } from '../../limits/limits.ts'
-import type { CommandReply } from '../../metadata/machine.ts'
-import type { ProposalResult } from '../../metadata/metadata-message.ts'
-import type { MetadataRequest } from '../../metadata/metadata-request.ts'
+} from '../../scheduling/task.ts'
 import type { Needs } from './context.ts'
 
 /** Returns the deadline for a change or a linearizable read of the metadata. */

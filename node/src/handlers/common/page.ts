@@ -6,7 +6,7 @@ import { invalidRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
-import { finished, type Steps } from '../../text/steps.ts'
+import { finished, type Steps } from '../../scheduling/steps.ts'
 
 /** Returns the longest prefix of `items` whose total weight is within `bound`. The first item is always included. */
 export function firstWithin<Item>(

@@ -4,10 +4,17 @@ import { QuorateError, type Verb } from '@quorate/protocol'
 import type { ReplyOf } from '@quorate/protocol/private'
 import type { PeerInvocation, PeerMethod, PeerOutcome } from '../../api/peers.ts'
 import type { CallResult } from '../../api/request.ts'
-import { all, runTask, type Task, type TaskScope, waitFor, waitInShare } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { invariant } from '../../observe/invariants.ts'
-import type { Steps } from '../../text/steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
+import {
+  all,
+  runTask,
+  type Task,
+  type TaskScope,
+  waitFor,
+  waitInShare,
+} from '../../scheduling/task.ts'
 import type { Needs } from './context.ts'
 
 type Method<Body, Reply> = PeerMethod<Body, Reply, never>

@@ -4,7 +4,7 @@
 import { type DecodedRecord, isLetterTopic, maxPayloadBytes } from '@quorate/protocol'
 import { operationOf, type ReadRecord } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
-import { type Task, withDeadline } from '../../api/task.ts'
+import { type Task, withDeadline } from '../../scheduling/task.ts'
 import { type Authorizing, refusalOf } from './authorize.ts'
 import type { Needs } from './context.ts'
 import { synchronize } from './metadata.ts'

@@ -5,12 +5,12 @@
 
 import { s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import { all, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { type GroupRecord, historyOf, setIdOfMember } from '../../metadata/group-record.ts'
 import { recordsMatching } from '../../metadata/pattern-settings.ts'
 import type { SettingsSet } from '../../metadata/settings-history.ts'
 import type { Attendee } from '../../partition/leases/member.ts'
+import { all, type Task } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { callAll } from '../common/peer-calls.ts'
 

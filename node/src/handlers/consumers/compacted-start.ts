@@ -4,12 +4,12 @@
 import { type GroupStart, QuorateError } from '@quorate/protocol'
 import { s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import { type Task, waitFor } from '../../api/task.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { kept } from '../../partition/parts/kept.ts'
 import { findPosition, type OffsetsAnswer } from '../../partition/reading/positions.ts'
 import type { LeaderContext } from '../../partition/service/leader-service.ts'
+import { type Task, waitFor } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { callAll, servedBy } from '../common/peer-calls.ts'
 

@@ -15,15 +15,6 @@ import {
 import { commandWords, hasWildcard, type JoinBody, s, shellLine } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
-import {
-  type Deadline,
-  deadlineIn,
-  race,
-  sleep,
-  type Task,
-  unwrap,
-  withDeadline,
-} from '../../api/task.ts'
 import { groupSettingsLevel, sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { type JoinWish, joinWithoutChange } from '../../metadata/execute-join.ts'
@@ -38,6 +29,15 @@ import type { CommandReply, TopicMetadata, TopicPartition } from '../../metadata
 import { covers, recordsMatching, storedSettings } from '../../metadata/pattern-settings.ts'
 import { currentSet, type JoinContext, setIdOf } from '../../metadata/settings-history.ts'
 import { required } from '../../observe/invariants.ts'
+import {
+  type Deadline,
+  deadlineIn,
+  race,
+  sleep,
+  type Task,
+  unwrap,
+  withDeadline,
+} from '../../scheduling/task.ts'
 import { checkByTimestamp } from '../common/by-timestamp.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import type { GroupAtTopic } from '../common/group-lookup.ts'

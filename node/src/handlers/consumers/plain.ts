@@ -6,6 +6,12 @@
 import { chunksOf, originalOf, QuorateError } from '@quorate/protocol'
 import type { PlainAck, PlainAckReply, PlainLease, PlainMessage } from '@quorate/protocol/private'
 import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
+import { limits } from '../../limits/limits.ts'
+import type { GroupRecord } from '../../metadata/group-record.ts'
+import { letterTopicOf } from '../../metadata/letter-topics.ts'
+import { required } from '../../observe/invariants.ts'
+import type { PlainDelivery } from '../../partition/delivery/local-groups.ts'
+import { groupOfLease } from '../../partition/delivery/plain-consumers.ts'
 import {
   type Deadline,
   deadlineIn,
@@ -16,13 +22,7 @@ import {
   unwrap,
   waitFor,
   within,
-} from '../../api/task.ts'
-import { limits } from '../../limits/limits.ts'
-import type { GroupRecord } from '../../metadata/group-record.ts'
-import { letterTopicOf } from '../../metadata/letter-topics.ts'
-import { required } from '../../observe/invariants.ts'
-import type { PlainDelivery } from '../../partition/delivery/local-groups.ts'
-import { groupOfLease } from '../../partition/delivery/plain-consumers.ts'
+} from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { invokePeer } from '../common/peer-calls.ts'
 import { checkExists } from '../common/topic-lookup.ts'

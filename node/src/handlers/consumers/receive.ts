@@ -5,10 +5,18 @@
 import { QuorateError } from '@quorate/protocol'
 import { parseLease } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
-import { type Deadline, deadlineIn, race, Signal, sleep, spawn, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { invariant, required } from '../../observe/invariants.ts'
+import {
+  type Deadline,
+  deadlineIn,
+  race,
+  Signal,
+  sleep,
+  spawn,
+  type Task,
+} from '../../scheduling/task.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { endWaitMethod, waitSliceMs } from '../common/long-polls.ts'

@@ -3,11 +3,11 @@
 // filter's last member has left, and until the group has settled the records that were stored by then. The check runs
 // twice a second on the node that leads partition 0 of the topic.
 
-import { runTask, type Task } from '../../api/task.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { type GroupRecord, historyOf, setIdOfMember } from '../../metadata/group-record.ts'
 import { currentSet, type SetState, type SettingsSet } from '../../metadata/settings-history.ts'
+import { runTask, type Task } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { inBackground } from '../common/peer-calls.ts'
 import { gather } from '../groups/overview.ts'

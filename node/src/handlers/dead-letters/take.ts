@@ -9,7 +9,6 @@ import { decodeLetterCopy, QuorateError, type WalkedBatch } from '@quorate/proto
 import { compactRecord, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
-import { deadlineIn, resultOf, type Task, unwrap, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { DeadLetterIndex } from '../../partition/dead-letters/dead-letter-index.ts'
 import {
@@ -18,6 +17,7 @@ import {
   pageNumberOf,
 } from '../../partition/parts/dead-letter-rows.ts'
 import { BatchReader, type ReadyBatch } from '../../partition/reading/log-reads.ts'
+import { deadlineIn, resultOf, type Task, unwrap, waitFor } from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { atTopic, findGroup } from '../common/group-lookup.ts'
 import { pageStart } from '../common/page.ts'

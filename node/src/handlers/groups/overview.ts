@@ -4,10 +4,10 @@
 
 import type { GroupDescription, GroupMember, GroupPartition, GroupSummary } from '@quorate/protocol'
 import type { ApiRequest } from '../../api/request.ts'
-import type { Task } from '../../api/task.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { settingsOf } from '../../metadata/group-settings.ts'
 import { sumOfCounts } from '../../partition/cursors/endings.ts'
+import type { Task } from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { findVisibleGroup, type GroupAtTopic, groupAtTopic } from '../common/group-lookup.ts'
 import { synchronize } from '../common/metadata.ts'

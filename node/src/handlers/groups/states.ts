@@ -10,9 +10,9 @@ import {
   type ValueOf,
 } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import { type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
+import { type Task, waitFor } from '../../scheduling/task.ts'
 import { fewAtOnce } from '../common/concurrency.ts'
 import type { Needs } from '../common/context.ts'
 import { groupAtTopic } from '../common/group-lookup.ts'

@@ -10,8 +10,8 @@ import {
 } from '@quorate/protocol'
 import { type KafkaWrite, validateKafkaBatch, zstdFrames } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
-import { resultOf, type Task, waitFor } from '../../api/task.ts'
-import type { Steps } from '../../text/steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
+import { resultOf, type Task, waitFor } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import type { LocalPartition } from './partitions.ts'
 

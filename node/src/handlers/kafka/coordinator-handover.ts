@@ -2,8 +2,8 @@
 // node can keep its quorum of `$kafka` although it cannot reach the metadata leader. Raft would let it lead forever, but
 // it could not answer OffsetFetch, so no Kafka consumer could start.
 
-import { runTask, type Task } from '../../api/task.ts'
 import { kafkaTopicOf } from '../../metadata/kafka-groups.ts'
+import { runTask, type Task } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { catchUpMethod, isMajorityUp } from '../common/metadata.ts'
 import { callPeer, inBackground } from '../common/peer-calls.ts'

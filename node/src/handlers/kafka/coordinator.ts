@@ -4,7 +4,6 @@
 import { QuorateError } from '@quorate/protocol'
 import type { Caller } from '../../api/caller.ts'
 import type { CallResult } from '../../api/request.ts'
-import { type Deadline, race, resultOf, type Task, unwrap, waitFor } from '../../api/task.ts'
 import { kafkaTopicOf } from '../../metadata/kafka-groups.ts'
 import type {
   CoordinatorService,
@@ -12,6 +11,7 @@ import type {
 } from '../../partition/kafka/coordinator-service.ts'
 import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
 import type { TransactionDirectory } from '../../partition/kafka/transaction-directory.ts'
+import { type Deadline, race, resultOf, type Task, unwrap, waitFor } from '../../scheduling/task.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 

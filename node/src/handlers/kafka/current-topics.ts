@@ -3,9 +3,9 @@
 
 import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { Task } from '../../api/task.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import type { TopicMetadata } from '../../metadata/state.ts'
+import type { Task } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import {
   isDeleted,

@@ -5,7 +5,7 @@ import type { ErrorCode } from '@quorate/protocol'
 import type { KafkaFoundOffset, KafkaOffsetQuery } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { ApiRequest } from '../../api/request.ts'
-import { all, type Task } from '../../api/task.ts'
+import { all, type Task } from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import {
   confirmedEnd,

@@ -11,11 +11,11 @@ import type {
   KafkaTopicRoute,
 } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
-import { all, deadlineIn, type Task, within } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/state.ts'
+import { mapInSteps } from '../../scheduling/steps.ts'
+import { all, deadlineIn, type Task, within } from '../../scheduling/task.ts'
 import { parseAddress } from '../../text/address.ts'
-import { mapInSteps } from '../../text/steps.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import {

@@ -3,7 +3,7 @@
 import { type PartitionName, QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import type { Task } from '../../api/task.ts'
+import type { Task } from '../../scheduling/task.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 import { groupAtTopic } from '../common/group-lookup.ts'

@@ -2,9 +2,9 @@
 // once for each topic in which it has committed offsets or assigned partitions.
 
 import { QuorateError } from '@quorate/protocol'
-import type { Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { registrationWithoutChange } from '../../metadata/kafka-groups.ts'
+import type { Task } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { applyChange, synchronize } from '../common/metadata.ts'
 

@@ -5,9 +5,9 @@
 
 import type { Caller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
-import { deadlineIn, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import { holds } from '../../partition/parts/holds.ts'
+import { deadlineIn, type Task } from '../../scheduling/task.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 import { confirmedPosition, type LocalPartition } from './partitions.ts'

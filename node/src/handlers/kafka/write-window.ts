@@ -2,8 +2,8 @@
 // batches: later batches would overtake the retry, and with `acks=0` there is no retry. The batches wait in this queue
 // instead. Only a limited amount, the window, is in flight at a time, so the partition has room for other writes.
 
-import type { TaskHost } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
+import type { TaskHost } from '../../scheduling/task.ts'
 
 /** Bounds the number of small batches in the window, so that they cannot fill the partition's mailbox. */
 const batchesMax = 1024

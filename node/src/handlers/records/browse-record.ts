@@ -3,9 +3,9 @@
 import { isUtf8 } from 'node:buffer'
 import type { Chunks, DecodedRecord, WalkedBatch } from '@quorate/protocol'
 import { maxStoredBatchBytes, type ReadRecord, recordContent } from '@quorate/protocol/private'
-import { type Task, waitFor } from '../../api/task.ts'
 import { jsonBytes } from '../../metadata/group-settings.ts'
 import { shownHeadersMax } from '../../partition/decoding/batch-decoder.ts'
+import { type Task, waitFor } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { positionOf, recordsBytesMax } from '../common/record-replies.ts'
 

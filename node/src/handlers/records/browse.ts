@@ -5,6 +5,10 @@
 import { type ErrorCode, partitionForKey, QuorateError } from '@quorate/protocol'
 import type { ReadRecord, RequestOf } from '@quorate/protocol/private'
 import { type ApiRequest, type CallResult, invalidRequest } from '../../api/request.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
+import { partitionCountsOf } from '../../metadata/state.ts'
+import { required } from '../../observe/invariants.ts'
+import { recordToShow } from '../../partition/decoding/batch-decoder.ts'
 import {
   all,
   type Deadline,
@@ -14,11 +18,7 @@ import {
   type Task,
   unwrap,
   waitFor,
-} from '../../api/task.ts'
-import type { TopicMetadata } from '../../metadata/machine.ts'
-import { partitionCountsOf } from '../../metadata/state.ts'
-import { required } from '../../observe/invariants.ts'
-import { recordToShow } from '../../partition/decoding/batch-decoder.ts'
+} from '../../scheduling/task.ts'
 import { checkSearchText } from '../../text/record-search.ts'
 import type { Authorizing } from '../common/authorize.ts'
 import { checkByTimestamp } from '../common/by-timestamp.ts'

@@ -3,8 +3,8 @@
 
 import { invalid, parseDelayedId, shown } from '@quorate/protocol/private'
 import type { AnyRequest } from '../../api/request.ts'
-import type { Task } from '../../api/task.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
+import type { Task } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 

@@ -36,7 +36,7 @@ import {
 } from '@quorate/protocol/private'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { firstPartitionCount } from '../../metadata/state.ts'
-import type { Steps } from '../../text/steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
 import { checkPartition } from '../common/topic-lookup.ts'
 import type { SendNumbering } from './send-producer.ts'
 

@@ -21,11 +21,11 @@ import {
   sendRecordsMax,
 } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
-import { all, type Deadline, deadlineIn, type Task, waitFor } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { idempotencyWindowOf } from '../../metadata/topic-config.ts'
 import { invariant, required } from '../../observe/invariants.ts'
+import { all, type Deadline, deadlineIn, type Task, waitFor } from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { invokePeer } from '../common/peer-calls.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'

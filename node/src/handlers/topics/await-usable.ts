@@ -3,9 +3,9 @@
 
 import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
-import { deadlineIn, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicPartition } from '../../metadata/machine.ts'
+import { deadlineIn, type Task } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { trySynchronize } from '../common/metadata.ts'
 import { callAll, servedBy } from '../common/peer-calls.ts'

@@ -8,11 +8,11 @@
 
 import { QuorateError, type TransactResult } from '@quorate/protocol'
 import type { ApiRequest } from '../../api/request.ts'
-import { type Deadline, deadlineIn, sleep, type Task } from '../../api/task.ts'
 import { limits } from '../../limits/limits.ts'
 import type { DeleteTopicRequest } from '../../metadata/metadata-request.ts'
 import type { TopicMetadata } from '../../metadata/state.ts'
 import { required } from '../../observe/invariants.ts'
+import { type Deadline, deadlineIn, sleep, type Task } from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import {
   adminDeadline,

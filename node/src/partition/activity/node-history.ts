@@ -6,8 +6,8 @@ import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { Histogram } from '../../observe/histogram.ts'
 import { coarseSteps, type SampleInterval, stepAt, TimeSeries } from '../../observe/time-series.ts'
+import type { Steps } from '../../scheduling/steps.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
-import type { Steps } from '../../text/steps.ts'
 import type { PartitionMachine } from '../machine/machine.ts'
 import {
   endOffsetsMax,

@@ -4,7 +4,6 @@
 // expired tombstones make a periodic pass due. README.md has the invariants.
 
 import { QuorateError } from '@quorate/protocol'
-import { runTask, type Task, waitFor } from '../../api/task.ts'
 import type { ClusterLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { compacts, type TopicConfig } from '../../metadata/topic-config.ts'
@@ -12,6 +11,7 @@ import { asError } from '../../observe/background-work.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import { encodeLogStart, type LogStart } from '../../replication/log-start.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
+import { runTask, type Task, waitFor } from '../../scheduling/task.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import type { DeliveryService } from '../delivery/delivery-service.ts'
 import type { RetentionPins } from '../delivery/retention-pins.ts'

@@ -2,10 +2,10 @@
 // the plan selects. Both steps are tasks, which compaction-service.ts runs inside the partition actor.
 
 import { allocate, type WalkedBatch } from '@quorate/protocol'
-import { resultOf, type Task, waitFor } from '../../api/task.ts'
 import { type ClusterLevel, sizeLevel } from '../../limits/level.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
+import { resultOf, type Task, waitFor } from '../../scheduling/task.ts'
 import { type StoredBatch, storedBatchesOf } from '../../storage/log/compound-entry.ts'
 import type { KeepChange } from '../parts/keep-change.ts'
 import { type KeptRange, kept } from '../parts/kept.ts'

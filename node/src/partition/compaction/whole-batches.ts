@@ -3,7 +3,7 @@
 
 import { batchHeaderBytes, type Chunks, type Compression, readBatchHeader } from '@quorate/protocol'
 import { maxKafkaBatchBytes } from '@quorate/protocol/private'
-import { type Task, waitFor } from '../../api/task.ts'
+import { type Task, waitFor } from '../../scheduling/task.ts'
 import type { LogReading } from '../reading/log-reads.ts'
 import {
   aloneInBatch,

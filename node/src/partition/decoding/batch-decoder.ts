@@ -23,8 +23,8 @@ import {
   RecordIndex,
   type StoredCompression,
 } from '@quorate/protocol/private'
-import { accountOf, type Payer, type TimeShares } from '../../access/time-shares.ts'
-import type { Steps } from '../../text/steps.ts'
+import type { Steps } from '../../scheduling/steps.ts'
+import { accountOf, type Payer, type TimeShares } from '../../scheduling/time-shares.ts'
 
 /** Decompresses and compresses the records of batches without blocking the event loop for long. */
 export interface Inflater {

@@ -4,6 +4,7 @@
 import { limits } from '../../limits/limits.ts'
 import type { MemoryShares } from '../../limits/memory-shares.ts'
 import { InvariantChecker } from '../../observe/invariants.ts'
+import { Pacer } from '../../scheduling/pacer.ts'
 import { NodeHistory } from '../activity/node-history.ts'
 import { NodeChecks } from '../checks/node-checks.ts'
 import { NodeCompaction } from '../compaction/node-compaction.ts'
@@ -23,7 +24,6 @@ import { FullDisks } from '../intake/full-disks.ts'
 import { KeyCapacity } from '../intake/key-capacity.ts'
 import { MemoryShortages } from '../intake/memory-shortages.ts'
 import type { LocalCoordinator } from '../kafka/coordinator-service.ts'
-import { Pacer } from '../leader/pacer.ts'
 
 export interface SharedServices {
   readonly decoder: BatchDecoder

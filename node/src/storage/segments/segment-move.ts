@@ -8,9 +8,9 @@
 
 import { asError, mayFail } from '../../observe/background-work.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
+import type { IoGate } from '../../scheduling/io-gate.ts'
 import type { Disk, DiskError, DiskFile } from '../disk/disk.ts'
 import { Gatherer } from '../disk/gather.ts'
-import type { IoGate } from '../disk/io-gate.ts'
 import { create } from '../disk/replace-file.ts'
 import { segmentPath } from '../folder/layout.ts'
 import type { ManifestSegment } from '../folder/manifest.ts'

@@ -4,8 +4,8 @@
 // it may return fewer than were requested.
 import { allocate, QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
+import type { IoGate } from '../../scheduling/io-gate.ts'
 import { type DiskFile, ofDisk } from '../disk/disk.ts'
-import type { IoGate } from '../disk/io-gate.ts'
 import type { OpenFiles } from '../disk/open-files.ts'
 import type { Pending } from '../disk/pending.ts'
 import type { LogHole } from '../log/damage.ts'

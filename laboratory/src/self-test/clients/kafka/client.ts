@@ -5,12 +5,12 @@
 import type { SimulatedHost } from '@quorate/actors/testing'
 import type { ByteNetwork } from '@quorate/client/testing'
 import { type KafkaErrorName, kafkaErrors } from '@quorate/node/api/kafka-errors'
-import { runTask, sleep, type Task, type TaskHost } from '@quorate/node/api/task'
 import {
   type ApiName,
   messages,
   type SentKafkaRequest,
 } from '@quorate/node/doors/kafka/wire/messages'
+import { runTask, sleep, type Task, type TaskHost } from '@quorate/node/scheduling/task'
 import type { SimulatedCluster } from '../../../simulator/cluster/cluster.ts'
 import type { PolledRecord } from '../../../simulator/history/event.ts'
 import { topicName } from '../../../simulator/plan/plan.ts'

@@ -2,7 +2,6 @@
 // delayed request holds back those after it, and still arrives after the client has abandoned the connection.
 
 import type { ByteNetwork } from '@quorate/client/testing'
-import { type Task, type TaskHost, waitFor } from '@quorate/node/api/task'
 import type {
   ApiName,
   MessageType,
@@ -12,6 +11,7 @@ import type {
 import { readResponse } from '@quorate/node/doors/kafka/wire/reader'
 import { writeRequest } from '@quorate/node/doors/kafka/wire/writer'
 import { invariant } from '@quorate/node/observe/invariants'
+import { type Task, type TaskHost, waitFor } from '@quorate/node/scheduling/task'
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
 
 type Link = Parameters<Parameters<ByteNetwork['connect']>[2]>[0]

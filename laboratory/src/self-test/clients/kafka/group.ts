@@ -1,7 +1,7 @@
 // Sends the heartbeats and offset requests of one Kafka group, both for its members and for the checks. The
 // group's ledger checks each response.
 
-import type { Task } from '@quorate/node/api/task'
+import type { Task } from '@quorate/node/scheduling/task'
 import type { KafkaMembership } from '@quorate/protocol/private'
 import { topicName } from '../../../simulator/plan/plan.ts'
 import { KafkaGroupLedger, membershipErrors } from '../../checkers/kafka-ledger.ts'

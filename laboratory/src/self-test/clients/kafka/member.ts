@@ -4,8 +4,8 @@
 // passes them on. An assignment lists its partitions in Kafka's format, for the coordinator, and then has JSON too.
 
 import { Buffer } from 'node:buffer'
-import { sleep, type Task } from '@quorate/node/api/task'
 import type { ReceivedKafkaResponse } from '@quorate/node/doors/kafka/wire/messages'
+import { sleep, type Task } from '@quorate/node/scheduling/task'
 import type { KafkaMembership } from '@quorate/protocol/private'
 import { topicName } from '../../../simulator/plan/plan.ts'
 import {

@@ -4,7 +4,7 @@
 // - `expiring` retries until the delivery timeout or a sequence error, and then starts a new epoch, as Java does.
 // - `reusing` abandons its batches at the first error, and reuses their sequence numbers for other records.
 
-import { all, sleep, type Task } from '@quorate/node/api/task'
+import { all, sleep, type Task } from '@quorate/node/scheduling/task'
 import { type Chunks, chunksOf, encodeBatch } from '@quorate/protocol'
 import { makeValue } from '../../../simulator/history/values.ts'
 import { topicName } from '../../../simulator/plan/plan.ts'

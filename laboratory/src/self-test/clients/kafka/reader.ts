@@ -1,7 +1,7 @@
 // A simulated Kafka consumer that reads partitions by position. At OFFSET_OUT_OF_RANGE it resets to the earliest offset,
 // as standard clients do. That silently repeats or skips records, so it is a violation unless retention was the cause.
 
-import { all, sleep, type Task } from '@quorate/node/api/task'
+import { all, sleep, type Task } from '@quorate/node/scheduling/task'
 import { type Chunks, decodeBatch, splitBatches } from '@quorate/protocol'
 import type { PolledRecord } from '../../../simulator/history/event.ts'
 import { topicName } from '../../../simulator/plan/plan.ts'

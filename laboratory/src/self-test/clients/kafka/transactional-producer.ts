@@ -2,7 +2,7 @@
 // connection, and never aborts a transaction whose commit has an unknown outcome. If it abandons a batch, it aborts and
 // asks for a new epoch. If it is fenced, it starts again, as a supervised application would.
 
-import { all, sleep, type Task } from '@quorate/node/api/task'
+import { all, sleep, type Task } from '@quorate/node/scheduling/task'
 import { chunksOf, crc32c, encodeBatch, viewOf } from '@quorate/protocol'
 import type { KafkaProducer } from '@quorate/protocol/private'
 import { type PlanKafkaTransactions, transactionTopic } from '../../../simulator/plan/plan-kafka.ts'

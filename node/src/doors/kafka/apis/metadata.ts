@@ -2,7 +2,7 @@
 
 import type { KafkaTopicReference, KafkaTopicRoute } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../../api/kafka-errors.ts'
-import { unwrap } from '../../../api/task.ts'
+import { unwrap } from '../../../scheduling/task.ts'
 import { noUuid } from '../wire/fields.ts'
 import type { KafkaResponse } from '../wire/messages.ts'
 import { attempt, type KafkaAdapters } from './context.ts'

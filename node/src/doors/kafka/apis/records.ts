@@ -5,7 +5,7 @@ import { emptyChunks } from '@quorate/protocol'
 import type { KafkaWrite, KafkaWritten } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../../api/kafka-errors.ts'
 import type { CallResult } from '../../../api/request.ts'
-import type { Task } from '../../../api/task.ts'
+import type { Task } from '../../../scheduling/task.ts'
 import type { KafkaRequest } from '../wire/messages.ts'
 import { attempt, type KafkaAdapters, type KafkaExchange } from './context.ts'
 

@@ -15,8 +15,8 @@ import {
   kafkaErrors,
 } from '../../../api/kafka-errors.ts'
 import { type CallResult, invalidRequest } from '../../../api/request.ts'
-import type { Task } from '../../../api/task.ts'
 import { limits } from '../../../limits/limits.ts'
+import type { Task } from '../../../scheduling/task.ts'
 import type { KafkaRequest, KafkaResponse } from '../wire/messages.ts'
 import { attempt, type KafkaAdapters, type KafkaExchange, serveEach } from './context.ts'
 import { referencesOf } from './metadata.ts'

@@ -5,7 +5,7 @@ import type { QuorateError } from '@quorate/protocol'
 import type { KafkaOutcome } from '@quorate/protocol/private'
 import { kafkaErrors } from '../../../api/kafka-errors.ts'
 import type { CallResult } from '../../../api/request.ts'
-import type { Task } from '../../../api/task.ts'
+import type { Task } from '../../../scheduling/task.ts'
 import { attempt, type KafkaAdapters, type KafkaExchange } from './context.ts'
 import { groupErrorOf, withEach } from './groups.ts'
 

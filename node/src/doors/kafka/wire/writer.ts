@@ -3,7 +3,7 @@
 
 import { type Chunks, FieldWriter } from '@quorate/protocol'
 import { utf8Bytes } from '@quorate/protocol/private'
-import type { Steps } from '../../../text/steps.ts'
+import type { Steps } from '../../../scheduling/steps.ts'
 import type { WireLayout } from './fields.ts'
 import {
   type ApiName,

@@ -3,10 +3,10 @@
 // a node with many busy clients would then answer too late, and be reported as down.
 
 import type { Host } from '@quorate/actors'
-import { type Payer, TimeShares } from '../../access/time-shares.ts'
-import type { Task } from '../../api/task.ts'
-import { limits } from '../../limits/limits.ts'
-import { finished, type Steps } from '../../text/steps.ts'
+import { limits } from '../limits/limits.ts'
+import { finished, type Steps } from './steps.ts'
+import type { Task } from './task.ts'
+import { type Payer, TimeShares } from './time-shares.ts'
 
 /** A peer request does not say who has asked, so all reports have one account. */
 const allReports: Payer = { login: undefined, door: 'mesh', peer: 'all reports' }

@@ -3,7 +3,7 @@
 // the clock.
 
 import type { Host } from '@quorate/actors'
-import { TimeShares, turnMs } from '../../access/time-shares.ts'
+import { TimeShares, turnMs } from './time-shares.ts'
 
 type PacerHost = Pick<Host, 'monotonicMs' | 'nextTurn' | 'setTimer'>
 

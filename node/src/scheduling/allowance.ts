@@ -1,8 +1,8 @@
 // Limits something that the users of a node share, such as the requests in progress. One user may use the whole limit.
 // A reserve above the limit is open only to users who use little, so that one user cannot lock the others out.
 
-import type { Caller } from '../api/caller.ts'
 import { invariant } from '../observe/invariants.ts'
+import type { Payer } from './time-shares.ts'
 
 /** The size of the reserve, and the most that a user of the reserve may have in use, as shares of the limit. */
 const reserveShare = 1 / 4
@@ -19,7 +19,7 @@ export class Allowance {
   }
 
   /** Counts `amount` as used and returns true, or returns false if there is no room for it. */
-  take(login: Caller['login'], amount: number): boolean {
+  take(login: Payer['login'], amount: number): boolean {
     const own = (this.#byUser.get(login?.user) ?? 0) + amount
     const reserve = own <= this.limit * modestShare ? this.limit * reserveShare : 0
     if (this.#used + amount > this.limit + reserve) return false
@@ -28,11 +28,11 @@ export class Allowance {
   }
 
   /** Ends the use of an amount that was taken with the same login. */
-  release(login: Caller['login'], amount: number): void {
+  release(login: Payer['login'], amount: number): void {
     this.#add(login, -amount)
   }
 
-  #add(login: Caller['login'], amount: number): void {
+  #add(login: Payer['login'], amount: number): void {
     const own = (this.#byUser.get(login?.user) ?? 0) + amount
     invariant(own >= 0, 'a user releases no more than it has taken')
     this.#used += amount

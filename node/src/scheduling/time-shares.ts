@@ -6,10 +6,9 @@
 // a turn is never spent in a simulation.
 
 import type { Host } from '@quorate/actors'
-import type { Caller } from '../api/caller.ts'
-import { resultOf, type Task, waitFor } from '../api/task.ts'
 import { invariant } from '../observe/invariants.ts'
-import type { Steps } from '../text/steps.ts'
+import type { Steps } from './steps.ts'
+import { resultOf, type Task, waitFor } from './task.ts'
 
 /** The time that all clients together get when their input arrives, and again when the waiting work is served. */
 export const turnMs = 10
@@ -24,7 +23,11 @@ const unhurriedMax = 8
 export const overdueMs = 500
 
 /** Whose work it is. A caller without a login has a share of its own. */
-export type Payer = Pick<Caller, 'login' | 'door' | 'peer'>
+export interface Payer {
+  readonly login: { readonly user: string } | undefined
+  readonly door: string
+  readonly peer: string
+}
 type Work = () => void
 
 export class TimeShares {

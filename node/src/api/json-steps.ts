@@ -5,7 +5,7 @@
 // - An array or object that is nested deeper than `depthMax` becomes null.
 // - Only the first `listedMax` members of an object are enumerable. `namesOf` returns the names of all.
 
-import type { Steps } from './steps.ts'
+import type { Steps } from '../scheduling/steps.ts'
 
 /** Names the members whose value is returned as its JSON text, without the whitespace between tokens. */
 export interface Verbatim {

@@ -1,7 +1,7 @@
 // Limits the time that reading one socket takes in a turn of the event loop. Node.js reads up to 2 MiB in one turn, which
 // can be 50,000 small requests. Even refusing them all at once would delay heartbeats long enough to cause an election.
 import type { Readable } from 'node:stream'
-import { turnMs } from '../access/time-shares.ts'
+import { turnMs } from './time-shares.ts'
 
 /** The clock is read after each slice of this size. */
 const sliceBytes = 8 * 1024
