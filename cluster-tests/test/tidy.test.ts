@@ -24,9 +24,9 @@ const good: Files = {
   'protocol/package.json': manifest('@quorate/protocol'),
   'protocol/src/index.ts': `${header}export { used } from './used.ts'\n`,
   'protocol/src/used.ts': `${header}export const used = 1\n`,
-  'protocol/src/error.ts': `${header}export const rows = { QUORATE_KNOWN: [1] }\n`,
+  'protocol/src/errors/error.ts': `${header}export const rows = { QUORATE_KNOWN: [1] }\n`,
   'docs/guarantees.md': '# G\n\n## Order first\n\n1. **Order is kept.**\n2. **Nothing is lost.**\n',
-  'protocol/test/a.test.ts': `import 'vitest'\nimport '../src/error.ts'\n// Guarantees 1 and 2.\n`,
+  'protocol/test/a.test.ts': `import 'vitest'\nimport '../src/errors/error.ts'\n// Guarantees 1 and 2.\n`,
   'client/package.json': manifest('@quorate/client', {
     dependencies: { '@quorate/protocol': '0' },
   }),
@@ -43,7 +43,7 @@ const good: Files = {
 // The error table is reached by its package in the real repository.
 const base: Files = {
   ...good,
-  'protocol/src/used.ts': `${header}import './error.ts'\nexport const used = 1\n`,
+  'protocol/src/used.ts': `${header}import './errors/error.ts'\nexport const used = 1\n`,
 }
 
 const folders: string[] = []
@@ -253,7 +253,7 @@ describe('rules', () => {
     [
       'a described code that is not in the table',
       { 'docs/reference/errors.md': '# Errors\n\nQUORATE_KNOWN QUORATE_OLD\n' },
-      'QUORATE_OLD is not in protocol/src/error.ts',
+      'QUORATE_OLD is not in protocol/src/errors/error.ts',
     ],
   ]
   test.each(cases)('%s is found', (_, files, expected) => {

@@ -1,12 +1,12 @@
 // `@quorate/protocol/browser` holds the tables and functions that the console bundles. Unlike the other entries, it
 // loads nothing that needs Node. It is not a public API, and any release may change it.
-export { backupGrant, grantRights, roles } from './access-bodies.ts'
-export { nearExpiry } from './certificate-life.ts'
-export { hasErrorLine } from './error-pattern.ts'
-export { pausedDueMs } from './held-limits.ts'
-export { type HttpRouteId, httpApiPrefix, httpRoutes } from './http-routes.ts'
-export { kafkaTopicName } from './kafka-names.ts'
-export { type CommandFlags, commandWords, shellWord } from './shell.ts'
+export { backupGrant, grantRights, roles } from './bodies/access-bodies.ts'
+export { pausedDueMs } from './common/held-limits.ts'
+export { hasErrorLine } from './errors/error-pattern.ts'
+export { type CommandFlags, commandWords, shellWord } from './errors/shell.ts'
+export { verdictTitle } from './errors/verdict-titles.ts'
+export { kafkaTopicName } from './kafka/kafka-names.ts'
+export { type HttpRouteId, httpApiPrefix, httpRoutes } from './operations/http-routes.ts'
 export {
   deletesData,
   isIgnoredOption,
@@ -14,7 +14,7 @@ export {
   topicOptionList,
   topicOptionText,
   unlimited,
-} from './topic-options.ts'
+} from './options/topic-options.ts'
 export {
   counted,
   durationText,
@@ -22,5 +22,5 @@ export {
   inLargestUnit,
   parseAmount,
   sizeUnits,
-} from './units.ts'
-export { verdictTitle } from './verdict-titles.ts'
+} from './options/units.ts'
+export { nearExpiry } from './security/certificate-life.ts'

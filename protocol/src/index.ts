@@ -3,39 +3,7 @@
 // record-batch (wherever batches are handled), api-codec and nats-writer (sending), and nats-parser
 // (receiving).
 
-export type { BundleResult, FetchReply, FetchRequest, WriteItem, WriteResult } from './api-codec.ts'
-export {
-  decodeFetchReply,
-  decodeFetchRequest,
-  decodeWriteReply,
-  decodeWriteRequest,
-  encodeFetchReply,
-  encodeFetchRequest,
-  encodeWriteReply,
-  encodeWriteRequest,
-} from './api-codec.ts'
-export type { PageRequest } from './body-fields.ts'
-export type { Bundle, BundledRecord, IdempotencyHashes, Receipt } from './bundle-codec.ts'
-export {
-  decodeBundle,
-  encodeBundle,
-  readReceipt,
-  receiptBytes,
-  writeReceipt,
-} from './bundle-codec.ts'
-export { allocate, readInt64, readUint64, viewOf, writeInt64, writeUint64 } from './bytes.ts'
-export type {
-  Check,
-  CheckAnswer,
-  ChecksReply,
-  ChecksRequest,
-  Decision,
-  HalfName,
-} from './check-codec.ts'
-export { checkLimits, decodeChecksReply, encodeChecksReply } from './check-codec.ts'
-export { ChunkCursor } from './chunk-cursor.ts'
-export type { Chunks } from './chunks.ts'
-export { chunksOf, emptyChunks, joinChunks, sliceChunks } from './chunks.ts'
+export type { PageRequest } from './bodies/body-fields.ts'
 export type {
   CanStopReply,
   CanStopZoneReply,
@@ -64,10 +32,7 @@ export type {
   TimeAhead,
   UnderReplicated,
   UnreachableNode,
-} from './cluster-bodies.ts'
-export type { Compression } from './compression.ts'
-export { checkCompression } from './compression.ts'
-export { crc32c } from './crc32c.ts'
+} from './bodies/cluster-bodies.ts'
 export type {
   DeadLetter,
   DeadLetterFilter,
@@ -80,8 +45,8 @@ export type {
   SelectionRequest,
   Selector,
   TakeDeadLetters,
-} from './dead-letter-bodies.ts'
-export { originHeader } from './dead-letter-bodies.ts'
+} from './bodies/dead-letter-bodies.ts'
+export { originHeader } from './bodies/dead-letter-bodies.ts'
 export type {
   BacklogVerdict,
   DiagnoseReply,
@@ -93,19 +58,7 @@ export type {
   Rates,
   RemedyStep,
   Scale,
-} from './diagnosis-bodies.ts'
-export type { ErrorBody, ErrorCode, ErrorRow, Outcome, QuorateErrorOptions } from './error.ts'
-export {
-  errorBody,
-  errorByCode,
-  errorByNumber,
-  errorOfBody,
-  errorTable,
-  isErrorCode,
-  QuorateError,
-} from './error.ts'
-export { expiryHeader, expiryHeaderBytes, expiryOf, neverMs, withExpiry } from './expiry.ts'
-export { FieldReader, FieldWriter } from './fields.ts'
+} from './bodies/diagnosis-bodies.ts'
 export type {
   GroupDescribeReply,
   GroupDescription,
@@ -128,36 +81,7 @@ export type {
   RetryPolicy,
   UnhandledCounts,
   UnhandledReason,
-} from './group-bodies.ts'
-export { defaultRetry, groupNameRule, rateStepMs, validGroupName } from './group-settings.ts'
-export { heldLimits } from './held-limits.ts'
-export type { Importance, Intake } from './intake.ts'
-export { carriedBy, carrying, importances, isCarried, slowedDetail } from './intake.ts'
-export {
-  type DeathCause,
-  decodeLetterCopy,
-  encodeLetterCopy,
-  isLetterTopic,
-  type LetterCopy,
-  letterTopicName,
-  messageIdOf,
-  originalOf,
-  type PlacedRecord,
-  replayPartition,
-  resetsOf,
-} from './letter-copy.ts'
-export {
-  maxBatchBytes,
-  maxBatchRecords,
-  maxControlLineBytes,
-  maxDecompressedBytes,
-  maxDetailLength,
-  maxHeaders,
-  maxLetterBatchBytes,
-  maxPayloadBytes,
-  maxTopicNameLength,
-  maxWriteItems,
-} from './limits.ts'
+} from './bodies/group-bodies.ts'
 export type {
   HandlerTimes,
   InFlightRecord,
@@ -172,76 +96,8 @@ export type {
   SessionMember,
   SessionReply,
   SessionRequest,
-} from './member-bodies.ts'
-export { reportLimits } from './member-bodies.ts'
-export type { HeaderSource, NatsHeaders, NatsStatus } from './nats-headers.ts'
-export { decodeHeaders, encodeHeaders } from './nats-headers.ts'
-export type {
-  NatsClientEvents,
-  NatsDelivery,
-  NatsMessage,
-  NatsParserLimits,
-  NatsServerEvents,
-  ProtocolErrorKind,
-} from './nats-parser.ts'
-export { NatsParser } from './nats-parser.ts'
-export { natsWriter } from './nats-writer.ts'
-export { nearestName } from './near-name.ts'
-export type { Verb, VerbRow } from './operations.ts'
-export { verbTable } from './operations.ts'
-export { murmur2, partitionForKey } from './partitioner.ts'
-export type { BatchHeader, SplitBatch } from './record-batch.ts'
-export {
-  batchCrcFrom,
-  batchHeaderBytes,
-  holdsLetters,
-  letterBatchFields,
-  readBatchHeader,
-  splitBatches,
-  stampBatch,
-  stampInPlace,
-  validateBatch,
-} from './record-batch.ts'
-export type { BatchFields, DecodedRecord, RecordHeader, RecordInput } from './record-codec.ts'
-export { decodeBatch, encodeBatch, recordByteLength } from './record-codec.ts'
-export { recordContent as deadLetterContent, shortKey } from './record-content.ts'
-export type { HeaderTest } from './record-walk.ts'
-export { WalkedBatch } from './record-walk.ts'
-export type { Credit, SessionHead } from './session-head.ts'
-export type { Settlement, SettlementKind, SettlementResult, SettleReply } from './settle-codec.ts'
-export {
-  decodeSettleReply,
-  encodeSettleReply,
-  encodeSettleRequest,
-  keptError,
-  SettleRequestReader,
-} from './settle-codec.ts'
-export type { ApiSubject } from './subjects.ts'
-export {
-  ackSubject,
-  apiPrefix,
-  apiSubject,
-  clusterIdField,
-  headerNames,
-  isReserved,
-  leaderEventSubject,
-  nextHeaders,
-  parseApiSubject,
-  subjectMatches,
-  topicNameRule,
-  topicPatternRule,
-  validPattern,
-  validSubject,
-  validTopicName,
-  validTopicPattern,
-} from './subjects.ts'
-export type { DeliveryFields, RunName, TakenRecord, TakeReply, TakeRequest } from './take-codec.ts'
-export {
-  decodeTakeReply,
-  decodeTakeRequest,
-  encodeTakeRequest,
-  TakeReplyWriter,
-} from './take-codec.ts'
+} from './bodies/member-bodies.ts'
+export { reportLimits } from './bodies/member-bodies.ts'
 export type {
   AlterRequest,
   CreateRequest,
@@ -267,7 +123,7 @@ export type {
   TopicDescription,
   TopicSummary,
   UnreachableReplica,
-} from './topic-bodies.ts'
+} from './bodies/topic-bodies.ts'
 export type {
   FailedAttempt,
   FindKeyReply,
@@ -277,7 +133,83 @@ export type {
   RecordTrace,
   Sender,
   TraceRequest,
-} from './trace-bodies.ts'
+} from './bodies/trace-bodies.ts'
+export type {
+  ClockReply,
+  DecisionReply,
+  TransactionCheckRequest,
+  TransactionDecideRequest,
+  TransactionListReply,
+  TransactionListRequest,
+  TransactionSummary,
+} from './bodies/transaction-bodies.ts'
+export { allocate, readInt64, readUint64, viewOf, writeInt64, writeUint64 } from './bytes/bytes.ts'
+export { ChunkCursor } from './bytes/chunk-cursor.ts'
+export type { Chunks } from './bytes/chunks.ts'
+export { chunksOf, emptyChunks, joinChunks, sliceChunks } from './bytes/chunks.ts'
+export { crc32c } from './bytes/crc32c.ts'
+export { FieldReader, FieldWriter } from './bytes/fields.ts'
+export type {
+  BundleResult,
+  FetchReply,
+  FetchRequest,
+  WriteItem,
+  WriteResult,
+} from './codecs/api-codec.ts'
+export {
+  decodeFetchReply,
+  decodeFetchRequest,
+  decodeWriteReply,
+  decodeWriteRequest,
+  encodeFetchReply,
+  encodeFetchRequest,
+  encodeWriteReply,
+  encodeWriteRequest,
+} from './codecs/api-codec.ts'
+export type { Bundle, BundledRecord, IdempotencyHashes, Receipt } from './codecs/bundle-codec.ts'
+export {
+  decodeBundle,
+  encodeBundle,
+  readReceipt,
+  receiptBytes,
+  writeReceipt,
+} from './codecs/bundle-codec.ts'
+export type {
+  Check,
+  CheckAnswer,
+  ChecksReply,
+  ChecksRequest,
+  Decision,
+  HalfName,
+} from './codecs/check-codec.ts'
+export { checkLimits, decodeChecksReply, encodeChecksReply } from './codecs/check-codec.ts'
+export type { Credit, SessionHead } from './codecs/session-head.ts'
+export type {
+  Settlement,
+  SettlementKind,
+  SettlementResult,
+  SettleReply,
+} from './codecs/settle-codec.ts'
+export {
+  decodeSettleReply,
+  encodeSettleReply,
+  encodeSettleRequest,
+  keptError,
+  SettleRequestReader,
+} from './codecs/settle-codec.ts'
+export type {
+  DeliveryFields,
+  RunName,
+  TakenRecord,
+  TakeReply,
+  TakeRequest,
+} from './codecs/take-codec.ts'
+export {
+  decodeTakeReply,
+  decodeTakeRequest,
+  encodeTakeRequest,
+  TakeReplyWriter,
+} from './codecs/take-codec.ts'
 export {
   decodeTransactReply,
   decodeTransactRequest,
@@ -287,7 +219,7 @@ export {
   readPartitionName,
   writeHalfOwner,
   writePartitionName,
-} from './transact-codec.ts'
+} from './codecs/transact-codec.ts'
 export type {
   CommitOperation,
   HalfOwner,
@@ -299,20 +231,121 @@ export type {
   TransactRequest,
   TransactResult,
   Verdict,
-} from './transact-types.ts'
-export type {
-  ClockReply,
-  DecisionReply,
-  TransactionCheckRequest,
-  TransactionDecideRequest,
-  TransactionListReply,
-  TransactionListRequest,
-  TransactionSummary,
-} from './transaction-bodies.ts'
+} from './codecs/transact-types.ts'
+export { heldLimits } from './common/held-limits.ts'
+export {
+  maxBatchBytes,
+  maxBatchRecords,
+  maxControlLineBytes,
+  maxDecompressedBytes,
+  maxDetailLength,
+  maxHeaders,
+  maxLetterBatchBytes,
+  maxPayloadBytes,
+  maxTopicNameLength,
+  maxWriteItems,
+} from './common/limits.ts'
 export {
   deadlineOf,
   keyOfTransaction,
   transactionId,
   transactionIdOf,
   transactionKey,
-} from './transaction-id.ts'
+} from './common/transaction-id.ts'
+export type { Compression } from './compression/compression.ts'
+export { checkCompression } from './compression/compression.ts'
+export type {
+  ErrorBody,
+  ErrorCode,
+  ErrorRow,
+  Outcome,
+  QuorateErrorOptions,
+} from './errors/error.ts'
+export {
+  errorBody,
+  errorByCode,
+  errorByNumber,
+  errorOfBody,
+  errorTable,
+  isErrorCode,
+  QuorateError,
+} from './errors/error.ts'
+export { nearestName } from './errors/near-name.ts'
+export type { HeaderSource, NatsHeaders, NatsStatus } from './nats/nats-headers.ts'
+export { decodeHeaders, encodeHeaders } from './nats/nats-headers.ts'
+export type {
+  NatsClientEvents,
+  NatsDelivery,
+  NatsMessage,
+  NatsParserLimits,
+  NatsServerEvents,
+  ProtocolErrorKind,
+} from './nats/nats-parser.ts'
+export { NatsParser } from './nats/nats-parser.ts'
+export { natsWriter } from './nats/nats-writer.ts'
+export type { ApiSubject } from './nats/subjects.ts'
+export {
+  ackSubject,
+  apiPrefix,
+  apiSubject,
+  clusterIdField,
+  headerNames,
+  isReserved,
+  leaderEventSubject,
+  nextHeaders,
+  parseApiSubject,
+  subjectMatches,
+  topicNameRule,
+  topicPatternRule,
+  validPattern,
+  validSubject,
+  validTopicName,
+  validTopicPattern,
+} from './nats/subjects.ts'
+export type { Verb, VerbRow } from './operations/operations.ts'
+export { verbTable } from './operations/operations.ts'
+export {
+  defaultRetry,
+  groupNameRule,
+  rateStepMs,
+  validGroupName,
+} from './options/group-settings.ts'
+export type { Importance, Intake } from './options/intake.ts'
+export { carriedBy, carrying, importances, isCarried, slowedDetail } from './options/intake.ts'
+export { expiryHeader, expiryHeaderBytes, expiryOf, neverMs, withExpiry } from './records/expiry.ts'
+export {
+  type DeathCause,
+  decodeLetterCopy,
+  encodeLetterCopy,
+  isLetterTopic,
+  type LetterCopy,
+  letterTopicName,
+  messageIdOf,
+  originalOf,
+  type PlacedRecord,
+  replayPartition,
+  resetsOf,
+} from './records/letter-copy.ts'
+export { murmur2, partitionForKey } from './records/partitioner.ts'
+export type { BatchHeader, SplitBatch } from './records/record-batch.ts'
+export {
+  batchCrcFrom,
+  batchHeaderBytes,
+  holdsLetters,
+  letterBatchFields,
+  readBatchHeader,
+  splitBatches,
+  stampBatch,
+  stampInPlace,
+  validateBatch,
+} from './records/record-batch.ts'
+export type {
+  BatchFields,
+  DecodedRecord,
+  RecordHeader,
+  RecordInput,
+} from './records/record-codec.ts'
+export { decodeBatch, encodeBatch, recordByteLength } from './records/record-codec.ts'
+export { recordContent as deadLetterContent, shortKey } from './records/record-content.ts'
+export type { HeaderTest } from './records/record-walk.ts'
+export { WalkedBatch } from './records/record-walk.ts'

@@ -19,7 +19,7 @@ export {
   userNameRule,
   type Verifier,
   verifier,
-} from './access-bodies.ts'
+} from './bodies/access-bodies.ts'
 export type {
   ChangesReply,
   ClusterChange,
@@ -27,41 +27,81 @@ export type {
   RatesReply,
   ReplicaSummary,
   TopicUsage,
-} from './activity-bodies.ts'
-export { invalid, lastTimeMs, shown } from './arguments.ts'
-export type { BackupCutReply, BackupLogsReply, BackupReadRequest } from './backup-operations.ts'
-export { requestLimits } from './body-fields.ts'
-export { noProducer, type Recurrence, readRecurrence, writeRecurrence } from './bundle-codec.ts'
-export { isByTimestamp } from './by-timestamp.ts'
+} from './bodies/activity-bodies.ts'
+export { requestLimits } from './bodies/body-fields.ts'
+export { fillingLimit } from './bodies/cluster-bodies.ts'
+export { deadLetter } from './bodies/dead-letter-bodies.ts'
 export {
-  callOperation,
-  nodeRequester,
-  type OperationAttempt,
-  operationSender,
-  type RequestBody,
-  type RequestNode,
-  requesterOf,
-} from './call-operation.ts'
-export { nearExpiry } from './certificate-life.ts'
-export { fillingLimit } from './cluster-bodies.ts'
-export { compress, compressionNumber, decompress, type StoredCompression } from './compression.ts'
-export { crc32cBetween, useNativeCrc32c } from './crc32c.ts'
+  groupMember,
+  groupPartition,
+  type JoinBody,
+  unhandledCounts,
+} from './bodies/group-bodies.ts'
+export { inFlightRecord, memberDescription, refusedSendsStep } from './bodies/member-bodies.ts'
+export { type ReceivedMessage, receivedMessage } from './bodies/receive-bodies.ts'
 export {
-  type CredentialsFile,
-  type LoginCredentials,
-  loginOf,
-  readCredentials,
-} from './credentials-file.ts'
-export { cronLengthMax } from './cron-expression.ts'
-export { deadLetter } from './dead-letter-bodies.ts'
-export { type DelayedName, delayedId, parseDelayedId } from './delayed-id.ts'
+  duration,
+  type ReadRecord,
+  type RecordContent,
+  readRecord,
+} from './bodies/record-bodies.ts'
 export {
-  looksLikeTimestamp,
-  quietDurationMs,
-  rfc3339Ms,
-  timestampText,
-} from './duration.ts'
-export { errorPattern, hasErrorLine } from './error-pattern.ts'
+  type DelayedRecord,
+  delayedRecord,
+  errorReply,
+  type ListedSchedule,
+  listedSchedule,
+  type SendRecord,
+  type SendRequest,
+  type Sent,
+  sendHeaders,
+  sendRecordsMax,
+  sent,
+} from './bodies/send-bodies.ts'
+export { failedAttempt } from './bodies/trace-bodies.ts'
+export { transactionSummary } from './bodies/transaction-bodies.ts'
+export { crc32cBetween, useNativeCrc32c } from './bytes/crc32c.ts'
+export { hex32 } from './bytes/hex.ts'
+export { readUtf8, utf8Bytes } from './bytes/utf8.ts'
+export {
+  skipField,
+  VarintReader,
+  varintByteLength,
+  varlongByteLength,
+  writeVarint,
+  writeVarlong,
+} from './bytes/varint.ts'
+export {
+  noProducer,
+  type Recurrence,
+  readRecurrence,
+  writeRecurrence,
+} from './codecs/bundle-codec.ts'
+export {
+  leaseName,
+  type NextRequest,
+  type PlainAck,
+  type PlainAckReply,
+  type PlainLease,
+  type PlainMessage,
+  type PlainRecord,
+  parseLease,
+} from './codecs/plain-types.ts'
+export { type DelayedName, delayedId, parseDelayedId } from './common/delayed-id.ts'
+export { groupBy } from './common/group-by.ts'
+export { maxFrameBytes, maxKafkaBatchBytes, maxStoredBatchBytes } from './common/limits.ts'
+export { furtherAheadMs, furthestDeadlineMs } from './common/transaction-id.ts'
+export {
+  compress,
+  compressionNumber,
+  decompress,
+  type StoredCompression,
+} from './compression/compression.ts'
+export { decodeLz77InSteps, isLz77Format } from './compression/lz77/decode.ts'
+export { invalid, lastTimeMs, shown } from './errors/arguments.ts'
+export { errorPattern, hasErrorLine } from './errors/error-pattern.ts'
+export { refusalText } from './errors/receipt-text.ts'
+export { verdictTitle } from './errors/verdict-titles.ts'
 export { FabricAcceptor } from './fabric/acceptor.ts'
 export {
   type Bus,
@@ -78,6 +118,39 @@ export type { FabricStream, StreamHandlers } from './fabric/stream.ts'
 export type { StreamRole } from './fabric/stream-message.ts'
 export { FabricSubjects, fabricNamePattern, fabricNameRule } from './fabric/subjects.ts'
 export { decodeWho, encodeWho, type WhoAnswer } from './fabric/who.ts'
+export { anyGroupNameRule, kafkaTopicName, validKafkaGroupName } from './kafka/kafka-names.ts'
+export type {
+  KafkaFetch,
+  KafkaFetched,
+  KafkaFoundOffset,
+  KafkaOffsetQuery,
+  KafkaPartition,
+  KafkaWrite,
+  KafkaWritten,
+} from './kafka/kafka-record-operations.ts'
+export type {
+  KafkaBroker,
+  KafkaConfigChange,
+  KafkaConfigEntry,
+  KafkaPartitionRoute,
+  KafkaTopicReference,
+  KafkaTopicRoute,
+} from './kafka/kafka-topic-operations.ts'
+export type { KafkaProducer, KafkaProducerId } from './kafka/kafka-transaction-operations.ts'
+export type {
+  BackupCutReply,
+  BackupLogsReply,
+  BackupReadRequest,
+} from './operations/backup-operations.ts'
+export {
+  callOperation,
+  nodeRequester,
+  type OperationAttempt,
+  operationSender,
+  type RequestBody,
+  type RequestNode,
+  requesterOf,
+} from './operations/call-operation.ts'
 export {
   accessLevel,
   backlogLevel,
@@ -96,10 +169,7 @@ export {
   timerControlLevel,
   timersLevel,
   zonesLevel,
-} from './feature-levels.ts'
-export { groupMember, groupPartition, type JoinBody, unhandledCounts } from './group-bodies.ts'
-export { groupBy } from './group-by.ts'
-export { hex32 } from './hex.ts'
+} from './operations/feature-levels.ts'
 export {
   type DemoLoadState,
   type HttpRoute,
@@ -109,72 +179,15 @@ export {
   httpRoutes,
   type PlaygroundAction,
   type PlaygroundState,
-} from './http-routes.ts'
-export { anyGroupNameRule, kafkaTopicName, validKafkaGroupName } from './kafka-names.ts'
-export type {
-  KafkaFetch,
-  KafkaFetched,
-  KafkaFoundOffset,
-  KafkaOffsetQuery,
-  KafkaPartition,
-  KafkaWrite,
-  KafkaWritten,
-} from './kafka-record-operations.ts'
-export type {
-  KafkaBroker,
-  KafkaConfigChange,
-  KafkaConfigEntry,
-  KafkaPartitionRoute,
-  KafkaTopicReference,
-  KafkaTopicRoute,
-} from './kafka-topic-operations.ts'
-export type { KafkaProducer, KafkaProducerId } from './kafka-transaction-operations.ts'
-export { deadLetterQueueOf } from './letter-copy.ts'
-export { maxFrameBytes, maxKafkaBatchBytes, maxStoredBatchBytes } from './limits.ts'
-export { decodeLz77InSteps, isLz77Format } from './lz77/decode.ts'
-export { inFlightRecord, memberDescription, refusedSendsStep } from './member-bodies.ts'
-export { decodeNkeySeed, decodePublicNkey, encodePublicNkey } from './nkey.ts'
-export { gapText, type OffsetGap, OffsetGaps } from './offset-gaps.ts'
-export type { BodySchema, Operation } from './operation.ts'
+} from './operations/http-routes.ts'
+export type { BodySchema, Operation } from './operations/operation.ts'
 export {
   operationOf,
   operations,
   type ReplyOf,
   type RequestOf,
   type SubjectVerb,
-} from './operations.ts'
-export {
-  isCertificateBlock,
-  type PemBlock,
-  type PemContent,
-  pemLabels,
-  pemText,
-  readPem,
-  splitPem,
-  whyNoCertificate,
-} from './pem.ts'
-export {
-  leaseName,
-  type NextRequest,
-  type PlainAck,
-  type PlainAckReply,
-  type PlainLease,
-  type PlainMessage,
-  type PlainRecord,
-  parseLease,
-} from './plain-types.ts'
-export { refusalText } from './receipt-text.ts'
-export { type ReceivedMessage, receivedMessage } from './receive-bodies.ts'
-export {
-  nativeBatchBytesMax,
-  sealBatch,
-  validateKafkaBatch,
-  withoutTransactionalFlag,
-  writeBatchHeader,
-} from './record-batch.ts'
-export { duration, type ReadRecord, type RecordContent, readRecord } from './record-bodies.ts'
-export { binaryHeaders, recordContent } from './record-content.ts'
-export { identityOf, isOfPartition, tagBatch, tagOf, tickIdentity } from './record-identity.ts'
+} from './operations/operations.ts'
 export {
   type GroupUse,
   type Invocation,
@@ -184,31 +197,15 @@ export {
   onTopicId,
   type TopicUse,
   transactNeeds,
-} from './rights.ts'
+} from './operations/rights.ts'
+export { isByTimestamp } from './options/by-timestamp.ts'
+export { cronLengthMax } from './options/cron-expression.ts'
 export {
-  type AnyFields,
-  type Fields,
-  type JsonSchema,
-  type Schema,
-  type SchemaWithin,
-  type Shape,
-  s,
-  type ValueOf,
-} from './schema.ts'
-export { Mismatch, matches, readJson, readValue, ruleOf, validated } from './schema-check.ts'
-export {
-  type DelayedRecord,
-  delayedRecord,
-  errorReply,
-  type ListedSchedule,
-  listedSchedule,
-  type SendRecord,
-  type SendRequest,
-  type Sent,
-  sendHeaders,
-  sendRecordsMax,
-  sent,
-} from './send-bodies.ts'
+  looksLikeTimestamp,
+  quietDurationMs,
+  rfc3339Ms,
+  timestampText,
+} from './options/duration.ts'
 export {
   cancellingDueMs,
   delayedBundleBytesMax,
@@ -226,7 +223,7 @@ export {
   timerKey,
   timerName,
   ttlMsOf,
-} from './send-terms.ts'
+} from './options/send-terms.ts'
 export {
   collectTopicOptions,
   levelOfOptions,
@@ -237,20 +234,53 @@ export {
   topicOptionList,
   topicOptions,
   unlimited,
-} from './topic-options.ts'
-export { failedAttempt } from './trace-bodies.ts'
-export { transactionSummary } from './transaction-bodies.ts'
-export { furtherAheadMs, furthestDeadlineMs } from './transaction-id.ts'
-export { readUtf8, utf8Bytes } from './utf8.ts'
+} from './options/topic-options.ts'
+export { deadLetterQueueOf } from './records/letter-copy.ts'
+export { gapText, type OffsetGap, OffsetGaps } from './records/offset-gaps.ts'
 export {
-  skipField,
-  VarintReader,
-  varintByteLength,
-  varlongByteLength,
-  writeVarint,
-  writeVarlong,
-} from './varint.ts'
-export { verdictTitle } from './verdict-titles.ts'
+  nativeBatchBytesMax,
+  sealBatch,
+  validateKafkaBatch,
+  withoutTransactionalFlag,
+  writeBatchHeader,
+} from './records/record-batch.ts'
+export { binaryHeaders, recordContent } from './records/record-content.ts'
+export {
+  identityOf,
+  isOfPartition,
+  tagBatch,
+  tagOf,
+  tickIdentity,
+} from './records/record-identity.ts'
+export {
+  type AnyFields,
+  type Fields,
+  type JsonSchema,
+  type Schema,
+  type SchemaWithin,
+  type Shape,
+  s,
+  type ValueOf,
+} from './schema/schema.ts'
+export { Mismatch, matches, readJson, readValue, ruleOf, validated } from './schema/schema-check.ts'
+export { nearExpiry } from './security/certificate-life.ts'
+export {
+  type CredentialsFile,
+  type LoginCredentials,
+  loginOf,
+  readCredentials,
+} from './security/credentials-file.ts'
+export { decodeNkeySeed, decodePublicNkey, encodePublicNkey } from './security/nkey.ts'
+export {
+  isCertificateBlock,
+  type PemBlock,
+  type PemContent,
+  pemLabels,
+  pemText,
+  readPem,
+  splitPem,
+  whyNoCertificate,
+} from './security/pem.ts'
 
 /** Whether a topic name or pattern contains `*` or `>`. It does not check that the pattern is valid. */
 export function hasWildcard(pattern: string): boolean {
@@ -296,10 +326,12 @@ export type SecretLogin = (
 
 /** The label and length with which both ends of a TLS session compute its exporter value (RFC 9266). */
 export const tlsExporter = { label: 'EXPORTER-Channel-Binding', bytes: 32 } as const
-export { compactRecord } from './compact-record.ts'
-export { EncodedHeaders, headerCount, separateHeaders } from './encoded-headers.ts'
-export { withExpiry } from './expiry.ts'
-export { pausedDueMs } from './held-limits.ts'
+export { PieceGatherer } from './bytes/piece-gatherer.ts'
+export { utf8ByteLength, writeUtf8 } from './bytes/utf8.ts'
+export { encodeSettleRanges } from './codecs/settle-codec.ts'
+export { pausedDueMs } from './common/held-limits.ts'
+export { zstdFrames } from './compression/zstd-frames.ts'
+export { type CommandFlags, commandWords, shellLine, shellWord } from './errors/shell.ts'
 export type {
   KafkaCommit,
   KafkaGroupDescription,
@@ -315,22 +347,19 @@ export type {
   KafkaPartitions,
   KafkaSync,
   KafkaSyncReply,
-} from './kafka-group-operations.ts'
-export { PieceGatherer } from './piece-gatherer.ts'
+} from './kafka/kafka-group-operations.ts'
 export {
-  type CopiedRecord,
-  decodeHeaders,
-  decodeRecords,
-  headerObjectsMax,
-  plainRecordsOf,
-  storedNameOf,
-} from './record-codec.ts'
-export { RecordIndex, skipToHeaders } from './record-index.ts'
-export { overdueTicksDetail, recurrenceOf, schedulesMax, timeZoneLengthMax } from './recurrence.ts'
-export { encodeSettleRanges } from './settle-codec.ts'
-export { type CommandFlags, commandWords, shellLine, shellWord } from './shell.ts'
-export { type StoredForm, storedForm } from './stored-form.ts'
-export { deletesData, isIgnoredOption, topicOptionText, withoutDataLoss } from './topic-options.ts'
+  overdueTicksDetail,
+  recurrenceOf,
+  schedulesMax,
+  timeZoneLengthMax,
+} from './options/recurrence.ts'
+export {
+  deletesData,
+  isIgnoredOption,
+  topicOptionText,
+  withoutDataLoss,
+} from './options/topic-options.ts'
 export {
   counted,
   durationText,
@@ -340,6 +369,17 @@ export {
   sizeText,
   sizeUnits,
   type Units,
-} from './units.ts'
-export { utf8ByteLength, writeUtf8 } from './utf8.ts'
-export { zstdFrames } from './zstd-frames.ts'
+} from './options/units.ts'
+export { compactRecord } from './records/compact-record.ts'
+export { EncodedHeaders, headerCount, separateHeaders } from './records/encoded-headers.ts'
+export { withExpiry } from './records/expiry.ts'
+export {
+  type CopiedRecord,
+  decodeHeaders,
+  decodeRecords,
+  headerObjectsMax,
+  plainRecordsOf,
+  storedNameOf,
+} from './records/record-codec.ts'
+export { RecordIndex, skipToHeaders } from './records/record-index.ts'
+export { type StoredForm, storedForm } from './records/stored-form.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { allocate } from '../src/bytes.ts'
+import { allocate } from '../src/bytes/bytes.ts'
 
 test("allocations overlap neither each other nor the buffers of Node's pool", () => {
   const all = Array.from({ length: 3000 }, (_, index) => {

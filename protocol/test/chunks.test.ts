@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { PieceGatherer } from '../src/bytes/piece-gatherer.ts'
 import { ChunkCursor, chunksOf, emptyChunks, joinChunks, sliceChunks } from '../src/index.ts'
-import { PieceGatherer } from '../src/piece-gatherer.ts'
 import { bytes, cutAt, cuts } from './arbitraries.ts'
 
 describe('chunks', () => {

@@ -1,7 +1,7 @@
 import { crc32c as platformaticCrc32c } from '@platformatic/kafka'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { crc32cBetween, nativeCrc32c, softwareCrc32c } from '../src/crc32c.ts'
+import { crc32cBetween, nativeCrc32c, softwareCrc32c } from '../src/bytes/crc32c.ts'
 import { crc32c } from '../src/index.ts'
 import { bytes, cutAt, cuts, utf8 } from './arbitraries.ts'
 

@@ -1,6 +1,5 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { expiryHeader, neverMs } from '../src/expiry.ts'
 import {
   batchHeaderBytes,
   type Chunks,
@@ -25,7 +24,8 @@ import {
   TakeReplyWriter,
   WalkedBatch,
 } from '../src/index.ts'
-import { sealBatch } from '../src/record-batch.ts'
+import { expiryHeader, neverMs } from '../src/records/expiry.ts'
+import { sealBatch } from '../src/records/record-batch.ts'
 
 const noProducer = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
 const field = fc.option(fc.uint8Array())

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { errorPattern, hasErrorLine } from '../src/error-pattern.ts'
+import { errorPattern, hasErrorLine } from '../src/errors/error-pattern.ts'
 
 test.each([
   ['Error: no customer 17\n    at charge (billing.ts:3:9)', 'Error: no customer *'],

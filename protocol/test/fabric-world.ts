@@ -1,5 +1,5 @@
 // A small NATS system and a clock for the tests of streams. Each message takes 1 ms, unless `fate` says otherwise.
-import { type Chunks, chunksOf, joinChunks } from '../src/chunks.ts'
+import { type Chunks, chunksOf, joinChunks } from '../src/bytes/chunks.ts'
 import {
   type Bus,
   type BusListener,

@@ -1,8 +1,8 @@
 // The names of Kafka groups in subjects.
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { validKafkaGroupName } from '../src/kafka-names.ts'
-import { apiSubject, parseApiSubject, validSubject } from '../src/subjects.ts'
+import { validKafkaGroupName } from '../src/kafka/kafka-names.ts'
+import { apiSubject, parseApiSubject, validSubject } from '../src/nats/subjects.ts'
 
 test('every name of a Kafka group passes through a subject unchanged', () => {
   const names = fc

@@ -4,7 +4,7 @@
 import { compressionsAlgorithms } from '@platformatic/kafka'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { decodeLz77, decodeLz77InSteps, type Lz77Format } from '../src/lz77/decode.ts'
+import { decodeLz77, decodeLz77InSteps, type Lz77Format } from '../src/compression/lz77/decode.ts'
 
 const numRuns = Number(process.env['FUZZ_RUNS'] ?? 200)
 const xerial = '82534e4150505900 00000001 00000001'

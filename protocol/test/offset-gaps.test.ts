@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { delayedId, parseDelayedId } from '../src/delayed-id.ts'
-import { type OffsetGap, OffsetGaps } from '../src/offset-gaps.ts'
+import { delayedId, parseDelayedId } from '../src/common/delayed-id.ts'
+import { type OffsetGap, OffsetGaps } from '../src/records/offset-gaps.ts'
 
 /** Alternating runs of records and gaps. A run of no records makes two gaps touch. */
 const shapes = fc.array(fc.tuple(fc.nat(3), fc.integer({ min: 1, max: 4 })), { maxLength: 4 })

@@ -17,7 +17,7 @@ import {
   validateBatch,
   viewOf,
 } from '../src/index.ts'
-import { sealBatch } from '../src/record-batch.ts'
+import { sealBatch } from '../src/records/record-batch.ts'
 import { codeOf, cutAt, cuts, fields, records, utf8 } from './arbitraries.ts'
 
 const notIdempotent: BatchFields = { producerId: -1, producerEpoch: -1, baseSequence: -1 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { quietDurationMs } from '../src/duration.ts'
-import { type RecurrenceOptions, recurrenceOf } from '../src/recurrence.ts'
+import { quietDurationMs } from '../src/options/duration.ts'
+import { type RecurrenceOptions, recurrenceOf } from '../src/options/recurrence.ts'
 
 const check = (options: object) =>
   recurrenceOf(options as RecurrenceOptions<string | number>, quietDurationMs)

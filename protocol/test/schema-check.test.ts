@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { QuorateError } from '../src/error.ts'
+import { QuorateError } from '../src/errors/error.ts'
 import {
   anyOf,
   anything,
@@ -27,8 +27,8 @@ import {
   tuple,
   verbatim,
   withDefault,
-} from '../src/schema.ts'
-import { Mismatch, matches, readJson, validated } from '../src/schema-check.ts'
+} from '../src/schema/schema.ts'
+import { Mismatch, matches, readJson, validated } from '../src/schema/schema-check.ts'
 
 function read(schema: JsonSchema, value: unknown): unknown {
   return validated<unknown>(schema, value, 'body')

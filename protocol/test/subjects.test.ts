@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import * as limits from '../src/common/limits.ts'
 import type { Verb } from '../src/index.ts'
 import {
   ackSubject,
@@ -15,8 +16,7 @@ import {
   validTopicName,
   verbTable,
 } from '../src/index.ts'
-import { groupToken } from '../src/kafka-names.ts'
-import * as limits from '../src/limits.ts'
+import { groupToken } from '../src/kafka/kafka-names.ts'
 import { tableRows } from './table.ts'
 
 describe('the reference page protocol.md', () => {

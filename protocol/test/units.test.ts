@@ -1,6 +1,12 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { durationText, durationUnits, parseAmount, sizeText, sizeUnits } from '../src/units.ts'
+import {
+  durationText,
+  durationUnits,
+  parseAmount,
+  sizeText,
+  sizeUnits,
+} from '../src/options/units.ts'
 
 test('a duration or a size is written in a form that reads back as the same value', () => {
   fc.assert(

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { utf8ByteLength, writeUtf8 } from '../src/utf8.ts'
+import { utf8ByteLength, writeUtf8 } from '../src/bytes/utf8.ts'
 
 test.each(['hello ', 'Привет, мир! ', 'aéÿ', '😀\ud800x'])(
   'repetitions of %j fill a buffer of exactly their size',

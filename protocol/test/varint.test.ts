@@ -6,7 +6,7 @@ import {
   varlongByteLength,
   writeVarint,
   writeVarlong,
-} from '../src/varint.ts'
+} from '../src/bytes/varint.ts'
 import { bytes, codeOf } from './arbitraries.ts'
 
 /** The definition, in BigInt: zigzag, then pieces of 7 bits, lowest first. */

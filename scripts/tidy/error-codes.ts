@@ -5,7 +5,7 @@ import { type Finding, finding } from './finding.ts'
 import { lineOf } from './mask.ts'
 import type { Repository, SourceFile } from './repository.ts'
 
-const tablePath = 'protocol/src/error.ts'
+const tablePath = 'protocol/src/errors/error.ts'
 const referencePath = 'docs/reference/errors.md'
 const variablesPath = 'docs/reference/config.md'
 const code = /\bQUORATE_[A-Z][A-Z0-9_]*\b/g

@@ -7,7 +7,7 @@ import { codeFiles, type Repository } from './repository.ts'
 /** The files that may share a name, because a release has published both types. */
 const released: Readonly<Record<string, readonly string[]>> = {
   Lease: ['client/src/core/group/lease.ts', 'client/src/stores/store.ts'],
-  Verdict: ['client/src/core/group/lease.ts', 'protocol/src/transact-types.ts'],
+  Verdict: ['client/src/core/group/lease.ts', 'protocol/src/codecs/transact-types.ts'],
 }
 
 const declaration = /^export (?:abstract )?(?:class|interface|type) (\w+)/gm

@@ -68,7 +68,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   dead letters, a cursor has the set `unprotected`, and the requests between nodes for a reset say what it keeps.
  *   A reset among the survivors of compaction has `skippedMax`.
  *
- * Topic options name their own levels, in protocol/src/topic-options.ts. From level 6 on, `create-topic`
+ * Topic options name their own levels, in protocol/src/options/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.
  */
 export const latestLevel = 8

@@ -1,5 +1,5 @@
 // Fills in, validates and reports the options that the metadata stores for a topic. The options themselves are defined
-// in protocol/src/topic-options.ts. This file adds the rules that derive the size and age limits of segments from the
+// in protocol/src/options/topic-options.ts. This file adds the rules that derive the size and age limits of segments from the
 // retention limits.
 import { QuorateError } from '@quorate/protocol'
 import {

@@ -38,7 +38,7 @@ export function kafkaBatch(
     Buffer.alloc(batchHeaderBytes),
     compressSync(Buffer.concat(encoded)),
   ])
-  // protocol/src/record-batch.ts has the layout. Both timestamps and the producer id are -1.
+  // protocol/src/records/record-batch.ts has the layout. Both timestamps and the producer id are -1.
   batch.writeInt32BE(batch.length - 12, 8)
   batch.writeInt8(2, 16)
   batch.writeInt32BE(recordCount - 1, 23)

@@ -1,6 +1,6 @@
 // The interface to one connection to an external NATS system, which quorate calls the fabric. The client package implements
 // it over the official NATS client, and the simulator has its own. A bus may lose, repeat and reorder messages.
-import type { Chunks } from '../chunks.ts'
+import type { Chunks } from '../bytes/chunks.ts'
 
 export interface BusMessage {
   readonly subject: string

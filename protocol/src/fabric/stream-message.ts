@@ -1,7 +1,7 @@
 // The format of the NATS messages that carry a stream: `version:uint8 kind:uint8 offset:uint64 limit:uint64 bytes`,
 // in big-endian order. `offset` counts the bytes that the sender has sent before this message, and `limit` is the
 // offset up to which the receiver may send in the other direction.
-import { type Chunks, joinChunks } from '../chunks.ts'
+import { type Chunks, joinChunks } from '../bytes/chunks.ts'
 
 export const StreamKind = { open: 1, accept: 2, data: 3, end: 4, reset: 5 } as const
 export type StreamKind = (typeof StreamKind)[keyof typeof StreamKind]

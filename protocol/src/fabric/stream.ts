@@ -2,7 +2,7 @@
 // that is lost, repeated or out of order resets the stream, and the layers above reconnect. The stream delivers a
 // prefix of what the other end has written, and closes exactly once. Flow control by credit bounds the bytes that wait
 // in NATS servers. endpoint.ts creates streams and passes their messages to them.
-import { type Chunks, joinChunks } from '../chunks.ts'
+import { type Chunks, joinChunks } from '../bytes/chunks.ts'
 import { type Bus, FabricError, type FabricHost } from './bus.ts'
 import type { FabricLimits } from './limits.ts'
 import {

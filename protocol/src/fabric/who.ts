@@ -1,9 +1,10 @@
 // The answer to a request on the `who` subject, from which a client learns which cluster is on the fabric and what
 // its nodes are called. Anybody on the fabric can send such an answer, so it is only a hint: TLS and the login inside
 // the stream decide whom the client talks to.
-import { s, type ValueOf } from '../schema.ts'
-import { Mismatch, readJson } from '../schema-check.ts'
-import { readUtf8, utf8Bytes } from '../utf8.ts'
+
+import { readUtf8, utf8Bytes } from '../bytes/utf8.ts'
+import { s, type ValueOf } from '../schema/schema.ts'
+import { Mismatch, readJson } from '../schema/schema-check.ts'
 
 const name = s.matching(/^[!-~]{1,300}$/, 'printable ASCII')
 const answerSchema = s.inline({

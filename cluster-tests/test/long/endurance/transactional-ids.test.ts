@@ -110,7 +110,7 @@ async function transact(brokers: Brokers, task: number, number: number): Promise
   await brokers.call('coordinator', task, add(producer))
   const record = { key: null, value: Buffer.from(String(number)), timestampMs: Date.now() }
   const batch = encodeBatch([record], { ...producer, baseSequence: 0 })
-  // Set the transactional flag, and recompute the CRC. protocol/src/record-batch.ts has the layout.
+  // Set the transactional flag, and recompute the CRC. protocol/src/records/record-batch.ts has the layout.
   viewOf(batch).setInt16(21, 0x10)
   viewOf(batch).setUint32(17, crc32c(batch.subarray(21)))
   const topicData = [{ name, partitionData: [{ index: 0, records: chunksOf(batch) }] }]

@@ -1,4 +1,4 @@
-// Derives the identities of a log entry's records, which protocol/src/record-identity.ts defines. A compound entry
+// Derives the identities of a log entry's records, which protocol/src/records/record-identity.ts defines. A compound entry
 // already names each batch that it releases, so no identity is stored, and logs of earlier versions have them too.
 import { readBatchHeader } from '@quorate/protocol'
 import { tagOf, tickIdentity } from '@quorate/protocol/private'

@@ -202,7 +202,7 @@ export class SimulatedTransactionalProducer {
         baseSequence: sequence,
       },
     )
-    // Set the transactional flag, and recompute the CRC. protocol/src/record-batch.ts has the layout.
+    // Set the transactional flag, and recompute the CRC. protocol/src/records/record-batch.ts has the layout.
     viewOf(batch).setInt16(21, 0x10)
     viewOf(batch).setUint32(17, crc32c(batch.subarray(21)))
     const topicData = [{ name: topic, partitionData: [{ index, records: chunksOf(batch) }] }]

@@ -1,0 +1,73 @@
+// The operations on users, the lock and the cluster secret. They are part of the table in operations.ts.
+import * as access from '../bodies/access-bodies.ts'
+import { nothing, theUser } from './changes.ts'
+import { accessLevel, kafkaLevel } from './feature-levels.ts'
+import { operation } from './operation.ts'
+import { admin } from './rights.ts'
+
+export const accessOperations = {
+  'user-set': operation({
+    meaning: 'Creates a user, or changes its role, grants or credentials.',
+    request: access.userSetRequest,
+    reply: access.accessChange,
+    needs: admin,
+    changes: theUser,
+    level: ({ grant = [], revoke = [] }) =>
+      [...grant, ...revoke].some(({ right }) => right === 'transactional-id')
+        ? kafkaLevel
+        : accessLevel,
+    retry: 'unsafe',
+    servedBy: 'all',
+  }),
+  'user-remove': operation({
+    meaning: 'Removes a user, and closes its connections.',
+    request: access.userRemoveRequest,
+    reply: access.accessChange,
+    needs: admin,
+    changes: ({ body }) => `user ${body.name}`,
+    level: accessLevel,
+    retry: 'unsafe',
+    servedBy: 'all',
+  }),
+  'user-list': operation({
+    meaning: 'Lists the users, or describes one. Every user may ask about itself.',
+    request: access.userListRequest,
+    reply: access.userListReply,
+    needs: ({ body }) => [{ on: 'users', about: body.name }],
+    changes: nothing,
+    retry: 'safe',
+    servedBy: 'any',
+  }),
+  explain: operation({
+    meaning: 'Says whether a user has a right, and why. Every user may ask about itself.',
+    request: access.explainRequest,
+    reply: access.explanation,
+    needs: ({ body }) => [{ on: 'users', about: body.user }],
+    changes: nothing,
+    retry: 'safe',
+    servedBy: 'any',
+  }),
+  lock: operation({
+    meaning: 'Locks or unlocks the cluster.',
+    request: access.lockRequest,
+    reply: access.accessChange,
+    needs: admin,
+    evenIfOpen: true,
+    changes: ({ body }) =>
+      `cluster, ${body.locked ? 'lock' : 'unlock'}${body.force ? ', force' : ''}`,
+    level: accessLevel,
+    retry: 'safe',
+    servedBy: 'all',
+  }),
+  secret: operation({
+    meaning: 'Runs one round of a rotation of the cluster secret.',
+    request: access.secretRequest,
+    reply: access.secretReply,
+    needs: () => [{ on: 'cluster', role: 'owner' }],
+    evenIfOpen: true,
+    changes: ({ body }) => `cluster secret, round ${body.round}`,
+    level: accessLevel,
+    retry: 'safe',
+    servedBy: 'all',
+  }),
+}

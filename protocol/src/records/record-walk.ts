@@ -1,0 +1,111 @@
+// A stored batch that has been decompressed and indexed (record-index.ts), so that a leader can deliver its records one
+// by one.
+import { type Chunks, joinChunks, sliceChunks } from '../bytes/chunks.ts'
+import { skipField, VarintReader } from '../bytes/varint.ts'
+import { maxStoredBatchBytes } from '../common/limits.ts'
+import { decompress } from '../compression/compression.ts'
+import { neverMs } from './expiry.ts'
+import {
+  batchHeaderBytes,
+  holdsLetters,
+  nativeBatchBytesMax,
+  readBatchHeader,
+} from './record-batch.ts'
+import { type DecodedRecord, readRecord } from './record-codec.ts'
+import { RecordIndex, skipToHeaders } from './record-index.ts'
+
+/** Tests one header, given the positions of its name and value in `bytes`. */
+export type HeaderTest = (
+  bytes: Uint8Array,
+  nameFrom: number,
+  nameTo: number,
+  valueFrom: number,
+  valueTo: number,
+) => boolean
+
+export class WalkedBatch {
+  readonly baseOffset: number
+  readonly baseTimestampMs: number
+  /** The decompressed records. */
+  readonly bytes: Uint8Array
+  /** Two numbers for each record, its position in `bytes` and its key hash, followed by the end of the last record. */
+  readonly #index: Int32Array
+  readonly #reader: VarintReader
+  readonly #recordBytesMax: number
+  /** The expiry of each record. It is undefined if no record expires. */
+  readonly #expiries: Float64Array | undefined
+
+  /**
+   * Decompresses and indexes a batch whose CRC the caller has checked. Throws QUORATE_CORRUPT_BATCH or
+   * QUORATE_UNSUPPORTED. `begun` is for the broker, which may have done some of that work already.
+   */
+  constructor(batch: Chunks, begun?: RecordIndex) {
+    const header = readBatchHeader(batch)
+    const { baseOffset, baseTimestampMs, compression } = header
+    this.#recordBytesMax = nativeBatchBytesMax(header)
+    this.baseOffset = baseOffset
+    this.baseTimestampMs = baseTimestampMs
+    const index =
+      begun ??
+      new RecordIndex(
+        header,
+        decompress(joinChunks(sliceChunks(batch, batchHeaderBytes)), compression),
+      )
+    while (!index.step());
+    this.bytes = index.bytes
+    this.#index = index.entries
+    this.#expiries = holdsLetters(header) ? undefined : index.expiries
+    this.#reader = new VarintReader(this.bytes)
+  }
+
+  /** Returns a record's position in `bytes`. For the offset after the batch, it returns the end. */
+  positionOf(offset: number): number {
+    return this.#index[2 * (offset - this.baseOffset)]!
+  }
+
+  byteLengthOf(offset: number): number {
+    return this.positionOf(offset + 1) - this.positionOf(offset)
+  }
+
+  /** Returns true if the decompressed record is too large to be delivered to a group. */
+  isTooLarge(offset: number): boolean {
+    return this.byteLengthOf(offset) > this.#recordBytesMax
+  }
+
+  /** Returns false if the decompressed record is larger than any stored batch, so that no dead letter can hold it. */
+  isCopyable(offset: number): boolean {
+    return this.byteLengthOf(offset) <= maxStoredBatchBytes
+  }
+
+  /**
+   * Returns a record's key hash, which is 0 only if it has no key. Hashes are persisted, so the algorithm must not
+   * change.
+   */
+  keyHashOf(offset: number): number {
+    return this.#index[2 * (offset - this.baseOffset) + 1]!
+  }
+
+  /** Returns a record. With `headersMax`, the headers after that many are left out. */
+  recordAt(offset: number, headersMax?: number): DecodedRecord {
+    this.#reader.position = this.positionOf(offset)
+    return readRecord(this.#reader, this.baseOffset, this.baseTimestampMs, headersMax)
+  }
+
+  /** Returns a record's expiry. A dead letter never expires, although it keeps the original header. */
+  expiryOf(offset: number): number {
+    return this.#expiries?.[offset - this.baseOffset] ?? neverMs
+  }
+
+  hasHeader(offset: number, test: HeaderTest): boolean {
+    const reader = this.#reader
+    reader.position = this.positionOf(offset)
+    for (let left = skipToHeaders(reader); left > 0; left -= 1) {
+      const nameFrom = skipField(reader)
+      const nameTo = reader.position
+      const valueFrom = skipField(reader)
+      if (valueFrom >= 0 && test(this.bytes, nameFrom, nameTo, valueFrom, reader.position))
+        return true
+    }
+    return false
+  }
+}
