@@ -3,7 +3,7 @@
 // needs, so a client command loads neither the broker nor the laboratory. docs/reference/cli.md
 // shows the same tree, and a test compares the two.
 
-import { version } from '@quorate/node/assembly/version'
+import { version } from '@quorate/node/config/version'
 import type { Command, CommanderError, Help } from 'commander'
 import { CliCommand, commandPath, commandsBelow, type Environment } from './common/command.ts'
 import { UsageError } from './common/errors.ts'

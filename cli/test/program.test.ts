@@ -1,5 +1,5 @@
-import { optionTable } from '@quorate/node/assembly/config'
-import { version } from '@quorate/node/assembly/version'
+import { optionTable } from '@quorate/node/config/config'
+import { version } from '@quorate/node/config/version'
 import { describe, expect, test } from 'vitest'
 import { commandPath, commandsBelow } from '../src/common/command.ts'
 import { UsageError } from '../src/common/errors.ts'

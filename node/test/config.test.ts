@@ -1,6 +1,6 @@
 import { isErrorCode, QuorateError } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
-import { addressesOf, checkStrict, optionTable, parseServerConfig } from '../src/assembly/config.ts'
+import { addressesOf, checkStrict, optionTable, parseServerConfig } from '../src/config/config.ts'
 import { latestLevel } from '../src/limits/level.ts'
 import { limits, limitTable } from '../src/limits/limits.ts'
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { crc32c } from '@quorate/protocol'
 import { expect, onTestFinished, test } from 'vitest'
-import { useFastCrc } from '../src/assembly/fast-crc.io.ts'
+import { useFastCrc } from '../src/runtime/fast-crc.io.ts'
 
 test('the faster CRC is not loaded if the processor is unknown or lacks SSE 4.2', () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-crc-'))

@@ -168,7 +168,7 @@ export {
 } from '@quorate/laboratory/simulator/plan/smallest-plan'
 export { parseTarget } from '@quorate/laboratory/simulator/plan/target-grammar'
 export { BrokerNode } from '@quorate/node/assembly/node'
-export type { NodeEnvironment, NodeOptions } from '@quorate/node/assembly/node-environment'
+export type { NodeEnvironment, NodeOptions } from '@quorate/node/config/node-environment'
 export type { EventLog } from '@quorate/node/observe/log'
 export type { Disk } from '@quorate/node/storage/disk/disk'
 export { createNodeDisk } from '@quorate/node/storage/disk/disk.io'

@@ -18,7 +18,7 @@ export const commandBundle = resolve(repository, 'node_modules/.cache/command/ma
  */
 const shortRunSettings: Readonly<Record<string, readonly (readonly [string, string])[]>> = {
   // V8's optimizing compilers start later, because compiling early pays off only after several thousand writes.
-  'node/src/assembly/v8-flags.io.ts': [
+  'node/src/runtime/v8-flags.io.ts': [
     ['--no-maglev', '--invocation-count-for-maglev=1500'],
     ['--invocation-count-for-turbofan=400', '--invocation-count-for-turbofan=30000'],
   ],

@@ -34,16 +34,8 @@ const mayImport: readonly { readonly files: RegExp; readonly packages: readonly 
  */
 const layersOf: Readonly<Record<string, readonly string[]>> = {
   node: [
-    ...[
-      'main.ts',
-      'assembly',
-      'handlers',
-      'fabric',
-      'doors',
-      'partition',
-      'metadata',
-      'replication',
-    ],
+    ...['main.ts', 'assembly', 'metrics', 'duties', 'config', 'runtime'],
+    ...['handlers', 'fabric', 'doors', 'partition', 'metadata', 'replication'],
     ...['core-messaging', 'mesh', 'storage', 'access', 'api', 'scheduling'],
     ...['limits', 'text', 'observe', ''],
   ],

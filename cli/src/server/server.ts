@@ -3,7 +3,7 @@
 // `start` runs.
 import { existsSync, mkdirSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { optionTable } from '@quorate/node/assembly/config-table'
+import { optionTable } from '@quorate/node/config/config-table'
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import {
   type ClusterPlan,
@@ -274,7 +274,7 @@ const orphanMs = 20_000
  * still starting.
  */
 async function runStart(flags: Readonly<Record<string, unknown>>): Promise<void> {
-  const { parseServerConfig } = await import('@quorate/node/assembly/config')
+  const { parseServerConfig } = await import('@quorate/node/config/config')
   const { runServer } = await import('@quorate/node/main')
   if (process.send !== undefined) {
     if (!process.connected) return

@@ -2,7 +2,7 @@
 // that change users must find them.
 import { inFile, type Mutant } from './mutant.ts'
 
-const inAccess = inFile('node/src/assembly/node-access.ts')
+const inAccess = inFile('node/src/duties/node-access.ts')
 
 const bugs: readonly Omit<Mutant, 'kind' | 'budget' | 'says'>[] = [
   {

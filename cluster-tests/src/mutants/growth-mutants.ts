@@ -4,7 +4,7 @@ import { inFile, type Mutant } from './mutant.ts'
 const inReader = inFile('client/src/core/reader/reader.ts')
 const inRouting = inFile('client/src/core/cluster/routing.ts')
 const inRates = inFile('node/src/partition/rate/node-rates.ts')
-const inSupervisor = inFile('node/src/assembly/partition-supervisor.ts')
+const inSupervisor = inFile('node/src/partition/partition-supervisor.ts')
 
 const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {

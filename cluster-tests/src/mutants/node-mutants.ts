@@ -97,7 +97,7 @@ export const nodeMutants: readonly Mutant[] = [
     harm: 'a node deletes data that the metadata it has read so far do not name',
     patches: [
       {
-        file: 'node/src/assembly/partition-supervisor.ts',
+        file: 'node/src/partition/partition-supervisor.ts',
         find: '    this.#drops.forget(replicas, [...assignments, ...orders])\n',
         replace:
           '    for (const [key, replicaId] of this.#options.files) {\n' +

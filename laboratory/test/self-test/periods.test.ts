@@ -21,7 +21,7 @@ const periods: Readonly<Record<string, 'calendar' | 'timers' | 'option'>> = {
   'client/src/stores/store-limits.ts notesEveryMs': 'timers',
   'client/src/stores/store-limits.ts sweepMs': 'timers',
   'client/src/stores/table.ts longestKeepMs': 'calendar',
-  'node/src/assembly/node-pressure.ts defaultLagMs': 'timers',
+  'node/src/duties/node-pressure.ts defaultLagMs': 'timers',
   'backup/src/online/run.ts giveUpMs': 'timers',
   'node/src/limits/held-limits.ts checkAbsenceMs': 'timers',
   'node/src/limits/held-limits.ts checkPauseMs': 'timers',

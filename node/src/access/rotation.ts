@@ -1,5 +1,5 @@
 // Defines the stages and steps of a rotation of the cluster secret. handlers/access/secret.ts takes all nodes through
-// the steps, and assembly/node-secrets.ts carries them out on one node.
+// the steps, and duties/node-secrets.ts carries them out on one node.
 
 import { QuorateError } from '@quorate/protocol'
 import { signClaims } from './verifiers.ts'

@@ -3,52 +3,20 @@
 
 import type { ActorRef } from '@quorate/actors'
 import type { Peers } from '../api/peers.ts'
-import type { ClusterView, LedShard, MetadataLog, NodeContext } from '../handlers/common/context.ts'
+import { ledShards } from '../duties/led-shards.ts'
+import type { NodeParts } from '../duties/node-parts.ts'
+import type { ClusterView, MetadataLog, NodeContext } from '../handlers/common/context.ts'
 import { FetchStarts } from '../handlers/common/fetch-starts.ts'
 import { LongPolls } from '../handlers/common/long-polls.ts'
 import { OlderClients } from '../handlers/common/older-clients.ts'
+import { askMetadata } from '../metadata/metadata-forwarder.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
+import { readUsage, topicBytesOf } from '../metrics/limit-gauges.ts'
 import { BackupSource } from '../replication/backup-source.ts'
-import type { ShardHealth } from '../replication/shard-health.ts'
 import { ReportPacer } from '../scheduling/report-pacer.ts'
-import type { Steps } from '../scheduling/steps.ts'
-import { type Task, waitFor } from '../scheduling/task.ts'
 import { publicPlanOf } from '../storage/folder/plan.ts'
-import { metadataShard } from '../storage/log/log-entry.ts'
-import { readUsage, topicBytesOf } from './limit-gauges.ts'
-import { askMetadata } from './metadata-forwarder.ts'
-import type { NodeParts } from './node-parts.ts'
 
-type ContextParts = Pick<
-  NodeParts,
-  | 'nodeId'
-  | 'guard'
-  | 'logins'
-  | 'access'
-  | 'open'
-  | 'opened'
-  | 'environment'
-  | 'options'
-  | 'journal'
-  | 'machine'
-  | 'storage'
-  | 'directory'
-  | 'members'
-  | 'givenUp'
-  | 'secrets'
-  | 'level'
-  | 'topicIds'
-  | 'leadership'
-  | 'health'
-  | 'later'
-  | 'shared'
-  | 'memory'
-  | 'pacer'
-  | 'changes'
-  | 'addressOf'
->
-
-export function createContext(parts: ContextParts, peers: Peers): NodeContext {
+export function createContext(parts: NodeParts, peers: Peers): NodeContext {
   const metadataActor = parts.open.metadataActor()
   const { nodeId, environment, journal, directory, givenUp, level, health } = parts
   const { host, random } = environment
@@ -113,7 +81,7 @@ export function createContext(parts: ContextParts, peers: Peers): NodeContext {
   }
 }
 
-function clusterViewOf(parts: ContextParts): ClusterView {
+function clusterViewOf(parts: NodeParts): ClusterView {
   const mesh = parts.open.mesh()
   const { nodeId, members, level, health } = parts
   return {
@@ -157,30 +125,6 @@ function metadataLogOf(
         respond: guarded(journal, 'synchronize', done),
       }),
   }
-}
-
-function* ledShards(
-  history: NodeContext['history'],
-  metadataActor: ActorRef<MetadataMessage>,
-  reports: ReportPacer,
-): Task<LedShard[]> {
-  const health = yield* waitFor<ShardHealth | undefined>((respond) => {
-    if (!metadataActor.send({ type: 'health', respond })) respond(undefined)
-  })
-  const partitions = yield* reports.paced(ledPartitions(history))
-  return health === undefined ? partitions : [{ shard: metadataShard, health }, ...partitions]
-}
-
-/** Reads the replicas directly, because a message to each would put thousands of messages ahead of the next send. */
-function* ledPartitions(history: NodeContext['history']): Steps<LedShard[]> {
-  const led: LedShard[] = []
-  for (const { shard, replica } of history.meters()) {
-    const health = replica.host()?.role === 'leader' ? replica.health() : undefined
-    if (health === undefined) continue
-    led.push({ shard, health })
-    yield
-  }
-  return led
 }
 
 /**

@@ -4,8 +4,8 @@ import type { Dispatch } from '../api/request.ts'
 import { adapters } from '../doors/kafka/apis/table.ts'
 import { kafkaLimitsWithin } from '../doors/kafka/limits.ts'
 import { KafkaDoor } from '../doors/kafka/listener.ts'
+import type { NodeParts } from '../duties/node-parts.ts'
 import { kafkaLevel } from '../limits/level.ts'
-import type { NodeParts } from './node-parts.ts'
 
 type DoorParts = Pick<
   NodeParts,

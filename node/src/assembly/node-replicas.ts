@@ -3,52 +3,23 @@
 
 import type { ActorRef } from '@quorate/actors'
 import type { Peers } from '../api/peers.ts'
+import { lostMetadataReplica, metadataEvents } from '../duties/metadata-events.ts'
+import type { NodeParts } from '../duties/node-parts.ts'
+import type { Registrar } from '../duties/node-registration.ts'
 import { initialMetadata } from '../metadata/initial.ts'
-import { MetadataActor, type MetadataEvents } from '../metadata/metadata-actor.ts'
+import { MetadataActor } from '../metadata/metadata-actor.ts'
+import { meshForwarder } from '../metadata/metadata-forwarder.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
+import { PartitionSupervisor, type SupervisorMessage } from '../partition/partition-supervisor.ts'
 import { ApplyHistory } from '../replication/apply-history.ts'
 import { ElectionQueue } from '../replication/election-queue.ts'
 import { IdleReplicas } from '../replication/idle-replicas.ts'
 import { ShardNodes } from '../replication/shard-nodes.ts'
 import { SharedBeat } from '../replication/shared-beat.ts'
 import type { ShellOptions } from '../replication/shell-owner.ts'
-import { metadataKey, metadataShard, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
-import type { OpenedStorage } from '../storage/storage.ts'
-import { meshForwarder } from './metadata-forwarder.ts'
-import type { NodeParts } from './node-parts.ts'
-import type { Registrar } from './node-registration.ts'
-import { PartitionSupervisor, type SupervisorMessage } from './partition-supervisor.ts'
+import { metadataKey, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
 
-type ReplicaParts = Pick<
-  NodeParts,
-  | 'open'
-  | 'environment'
-  | 'options'
-  | 'system'
-  | 'storage'
-  | 'probe'
-  | 'opened'
-  | 'directory'
-  | 'leadership'
-  | 'health'
-  | 'changes'
-  | 'level'
-  | 'access'
-  | 'shared'
-  | 'pacer'
-  | 'liveness'
-  | 'machine'
-  | 'members'
-  | 'givenUp'
-  | 'addressOf'
-  | 'journal'
-  | 'background'
->
-
-function sharedByReplicas(
-  parts: ReplicaParts,
-  rpc: Peers,
-): Omit<ShellOptions, 'nodes' | 'history'> {
+function sharedByReplicas(parts: NodeParts, rpc: Peers): Omit<ShellOptions, 'nodes' | 'history'> {
   const { storage, probe, background, journal, pacer } = parts
   const mesh = parts.open.mesh()
   return {
@@ -72,7 +43,7 @@ function sharedByReplicas(
 
 /** Starts the metadata actor. `reconcile` is called when the topics or the nodes have changed. */
 export function spawnMetadata(
-  parts: ReplicaParts,
+  parts: NodeParts,
   rpc: Peers,
   registrar: Registrar,
   reconcile: () => void,
@@ -103,65 +74,8 @@ export function spawnMetadata(
   return system.spawn('metadata', create)
 }
 
-/**
- * Returns the id of this node's newest metadata replica whose state was lost. Returns undefined if there is none,
- * or if a new replica has already replaced it.
- */
-function lostMetadataReplica({ shards, amnesiac }: OpenedStorage): number | undefined {
-  if (shards.has(metadataKey)) return undefined
-  const ids = amnesiac
-    .filter(({ shard }) => shard.topicId === metadataShard.topicId)
-    .map(({ replicaId }) => replicaId)
-  return ids.length === 0 ? undefined : Math.max(...ids)
-}
-
-function metadataEvents(
-  parts: ReplicaParts,
-  registrar: Registrar,
-  reconcile: () => void,
-): MetadataEvents {
-  const { health } = parts
-  // When the metadata actor restarts, its state machine briefly goes back to the last checkpoint. Track the highest
-  // applied index, so that replicas are not created or dropped based on that older state.
-  let highest = 0
-  let isBehind = false
-  return {
-    applied: (machine, topicsChanged) => {
-      const { index } = machine.applied
-      const wasBehind = isBehind
-      isBehind = index < highest
-      highest = Math.max(highest, index)
-      parts.machine = machine
-      parts.level.applied(machine)
-      parts.access.followMetadata()
-      parts.shared.groups.follow()
-      if (isBehind) return
-      registrar.followRecord()
-      const nodes = machine.nodes()
-      // A new address is saved too, because a command with `--data` finds the nodes in the saved list.
-      const hasMoved = nodes.some(
-        (node) => parts.members.get(node.nodeId)?.address !== node.address,
-      )
-      if (topicsChanged || wasBehind || hasMoved) parts.members.learn({ index, nodes })
-      if (!(topicsChanged || wasBehind)) return
-      parts.leadership.topicsChanged()
-      parts.changes.topicsChanged()
-      reconcile()
-    },
-    leaderChanged: (node, term) => {
-      health.metadataLeader = { node, term }
-      parts.changes.metadataLeader(node, term)
-    },
-    retentionHeld: (reason) => health.retentionHeld(metadataKey, reason),
-    halted: () => {
-      health.halted(metadataKey)
-      health.metadataLeader = { node: undefined, term: 0 }
-    },
-  }
-}
-
 export function spawnSupervisor(
-  parts: ReplicaParts,
+  parts: NodeParts,
   rpc: Peers,
   registrar: Registrar,
 ): ActorRef<SupervisorMessage> {

@@ -1,10 +1,11 @@
 // The composition root of one node. It opens the door, connects the mesh, the replicas and the handlers to the parts
-// from node-parts.ts, and stops them all again. The disk, network, clock and randomness come from `NodeEnvironment`,
+// from assembled-parts.ts, and stops them all again. The disk, network, clock and randomness come from `NodeEnvironment`,
 // so the same code runs in a real process (main.ts) and in the simulator.
 
 import { type ActorRef, noProbe } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
 import type { Dispatch } from '../api/request.ts'
+import type { NodeEnvironment, NodeOptions } from '../config/node-environment.ts'
 import type { ApiNode } from '../doors/http/identity.ts'
 import type { HttpAccess } from '../doors/http/login.ts'
 import type { HealthCheck, NatsPages } from '../doors/http/routes.ts'
@@ -14,7 +15,17 @@ import { type NatsDoor, openNatsDoor } from '../doors/nats/listener.ts'
 import { connectionsPage, generalPage } from '../doors/nats/monitoring.ts'
 import { natsAdapter } from '../doors/nats/operations.ts'
 import { MeshPeers } from '../doors/nats/peers.ts'
-import type { WireHandler, WireRequest } from '../doors/nats/wire.ts'
+import type { WireHandler } from '../doors/nats/wire.ts'
+import { accessTableMethod } from '../duties/access-transfer.ts'
+import { encryptLinks, encryptMethod } from '../duties/link-encryption.ts'
+import { ageMethod } from '../duties/node-age.ts'
+import { checkLevelMax, raiseMethod } from '../duties/node-level.ts'
+import { clusterMembersMethod } from '../duties/node-members.ts'
+import type { NodeParts } from '../duties/node-parts.ts'
+import { Registrar } from '../duties/node-registration.ts'
+import { type ShardTerm, stopNode } from '../duties/node-stop.ts'
+import { NodeWatch, type Watched } from '../duties/node-watch.ts'
+import { admit } from '../duties/request-admission.ts'
 import type { NodeContext } from '../handlers/common/context.ts'
 import { mayHaveQuorum } from '../handlers/common/metadata.ts'
 import { SettingsReview } from '../handlers/consumers/settings-review.ts'
@@ -24,32 +35,24 @@ import { OffsetMirror } from '../handlers/kafka/mirror.ts'
 import { peerMethods } from '../handlers/modules.ts'
 import { ClosingTopics } from '../handlers/topics/delete.ts'
 import type { Mesh } from '../mesh/mesh.ts'
+import { proposeMethod, readMethod } from '../metadata/metadata-forwarder.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
+import { registerNodeMetrics } from '../metrics/node-metrics.ts'
 import { mayFail } from '../observe/background-work.ts'
 import type { Metrics } from '../observe/metrics.ts'
+import type { SupervisorMessage } from '../partition/partition-supervisor.ts'
 import { entriesMethod, type RepairSource, stateMethod } from '../replication/repair-methods.ts'
 import { planNode } from '../storage/folder/plan.ts'
 import { shardKey } from '../storage/log/log-entry.ts'
 import { type OpenedStorage, openStorage } from '../storage/storage.ts'
 import { parseAddress } from '../text/address.ts'
-import { accessTableMethod } from './access-transfer.ts'
-import { proposeMethod, readMethod } from './metadata-forwarder.ts'
-import { ageMethod } from './node-age.ts'
+import { AssembledParts } from './assembled-parts.ts'
 import { createContext } from './node-context.ts'
-import type { NodeEnvironment, NodeOptions } from './node-environment.ts'
 import { createKafkaDoor } from './node-kafka-door.ts'
-import { checkLevelMax, raiseMethod } from './node-level.ts'
-import { clusterMembersMethod } from './node-members.ts'
-import { createNodeMesh, encryptLinks, encryptMethod } from './node-mesh.ts'
-import { registerNodeMetrics } from './node-metrics.ts'
-import { NodeParts } from './node-parts.ts'
-import { Registrar } from './node-registration.ts'
+import { createNodeMesh } from './node-mesh.ts'
 import { spawnMetadata, spawnSupervisor } from './node-replicas.ts'
-import { type ShardTerm, stopNode } from './node-stop.ts'
-import { NodeWatch, type Watched } from './node-watch.ts'
-import type { SupervisorMessage } from './partition-supervisor.ts'
 
-/** The handlers' services, plus what the peer methods in assembly/ and replication/ need. */
+/** The handlers' services, plus what the peer methods in duties/ and replication/ need. */
 interface PeerContext extends NodeContext {
   readonly metadataActor: ActorRef<MetadataMessage>
   readonly level: NodeParts['level']
@@ -70,11 +73,10 @@ export class BrokerNode {
   #supervisor: ActorRef<SupervisorMessage> | undefined
   #address = ''
   #stopping = false
-  /** True once a stopping node has sent its clients to other nodes. */
   #deserted = false
 
   private constructor(environment: NodeEnvironment, options: NodeOptions, opened: OpenedStorage) {
-    this.#parts = new NodeParts(environment, options, opened, {
+    this.#parts = new AssembledParts(environment, options, opened, {
       door: () => this.#door,
       kafkaDoor: () => this.#kafkaDoor,
       kafkaAddress: () => this.kafkaAddress,
@@ -83,11 +85,12 @@ export class BrokerNode {
       metadataActor: () => this.#metadataActor,
       address: () => this.#address,
       stopping: () => this.#stopping,
+      deserted: () => this.#deserted,
     })
     this.metrics = this.#parts.metrics
     this.#kafkaDoor = createKafkaDoor(this.#parts, (call) => {
       // Like standard NATS clients, Kafka clients are served until a stopping node disconnects them.
-      this.#admit({ verb: call.verb, hasShortTimeout: true })
+      admit(this.#parts, { verb: call.verb, hasShortTimeout: true })
       this.#dispatch(call)
     })
   }
@@ -142,7 +145,7 @@ export class BrokerNode {
   get api(): ApiNode {
     const { nodeId, guard, logins, secrets, options, opened } = this.#parts
     const dispatch: Dispatch = (call) => {
-      this.#admit(call)
+      admit(this.#parts, call)
       this.#dispatch(call)
     }
     const { clusterId } = opened.identity
@@ -221,26 +224,6 @@ export class BrokerNode {
         done()
       },
     })
-  }
-
-  /** Throws unless the node serves this request. A node that is out of date still lets an operator find that out. */
-  #admit(request: Pick<WireRequest, 'verb' | 'hasShortTimeout'>): void {
-    if (this.#refuses(request)) throw new QuorateError('QUORATE_SHUTTING_DOWN')
-    const { standing } = this.#parts.health
-    if (standing.isFenced && request.verb !== 'status' && request.verb !== 'explain')
-      throw new QuorateError('QUORATE_NO_QUORUM', standing.conflict)
-  }
-
-  /**
-   * Returns true if the node is stopping and no longer serves this request. quorate's own client and HTTP clients are
-   * served until the consumers have finished their records in flight, because their handlers may still send. Standard
-   * NATS clients (`hasShortTimeout`) are served until they are disconnected.
-   */
-  #refuses({ verb, hasShortTimeout }: Pick<WireRequest, 'verb' | 'hasShortTimeout'>): boolean {
-    if (verb === 'status') return false
-    return hasShortTimeout
-      ? this.#deserted
-      : this.#stopping && !this.#parts.shared.groups.isDraining
   }
 
   /** Returns the shards that this node leads and that a peer could lead instead. */
@@ -329,7 +312,7 @@ export class BrokerNode {
     const parts = this.#parts
     let handle: WireHandler | undefined
     const handler: WireHandler = (request) => {
-      this.#admit(request)
+      admit(this.#parts, request)
       handle!(request)
     }
     const peers = this.#createPeers(handler)

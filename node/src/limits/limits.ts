@@ -1,6 +1,6 @@
 // The table of a node's internal limits, each with its value, its unit and the error for exceeding
 // it. The table in docs/reference/config.md is generated from it. Limits on a single message are in
-// protocol/src/common/limits.ts, and the options that operators can set are in assembly/config-table.ts.
+// protocol/src/common/limits.ts, and the options that operators can set are in config/config-table.ts.
 
 import { type ErrorCode, maxPayloadBytes } from '@quorate/protocol'
 import { groupLimitTable } from './group-limits.ts'

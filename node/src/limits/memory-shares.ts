@@ -2,7 +2,7 @@
 // needs no settings. They can differ between nodes, so they may decide what a leader admits, but never what a replica
 // does with an entry that is already in the log.
 //
-// The shares add up to more than the whole, because no load fills all of them at once. assembly/node-memory.ts bounds
+// The shares add up to more than the whole, because no load fills all of them at once. duties/node-memory.ts bounds
 // the sum, together with the tables on the heap, by measuring it.
 
 const mib = 1024 * 1024

@@ -1,5 +1,5 @@
 // Divides the limits into those that use can fill up, which are watched, and those that cannot. A new limit does not
-// compile until it is in one of the two tables, and a watched one also needs a gauge in assembly/limit-gauges.ts. Its
+// compile until it is in one of the two tables, and a watched one also needs a gauge in metrics/limit-gauges.ts. Its
 // usage then appears in `quorate_limit_usage_ratio`, and from `warningShare` on in `cluster status` and `doctor`.
 
 import type { LimitName, limitTable } from './limits.ts'

@@ -1,5 +1,5 @@
 // Creates the function with which all parts of a replica log events. It adds the shard's key to each event.
-// assembly/node-journal.ts then assigns the log level and writes the event.
+// duties/node-journal.ts then assigns the log level and writes the event.
 import type { LogFields } from '../observe/log.ts'
 import type { ShardKey } from '../storage/log/log-entry.ts'
 

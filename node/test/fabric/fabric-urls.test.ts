@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { parseServerConfig } from '../../src/assembly/config.ts'
+import { parseServerConfig } from '../../src/config/config.ts'
 import { parseFabricUrls } from '../../src/fabric/fabric-urls.ts'
 
 test('URLs get a scheme and a port, and one tls:// requires TLS from all', () => {

@@ -10,7 +10,7 @@ import {
 } from '@quorate/protocol'
 import type { StoredCompression } from '@quorate/protocol/private'
 import { expect, onTestFinished, vi } from 'vitest'
-import type { NodeOptions } from '../../src/assembly/node-environment.ts'
+import type { NodeOptions } from '../../src/config/node-environment.ts'
 import type { TestClient } from '../node/client.ts'
 import { TestCluster, type TestClusterOptions } from '../node/cluster.ts'
 import { withAttributes } from './batches.ts'

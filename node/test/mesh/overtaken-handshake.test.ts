@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { NodeStanding } from '../../src/assembly/node-standing.ts'
+import { NodeStanding } from '../../src/duties/node-standing.ts'
 import { grownBy } from '../../src/mesh/folder-history.ts'
 import { isOutOfDateText } from '../../src/text/out-of-date.ts'
 

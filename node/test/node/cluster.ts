@@ -27,7 +27,7 @@ import type {
 } from '@quorate/laboratory/simulator/devices/simulated-nats-bus'
 import { SimulatedNetwork } from '@quorate/laboratory/simulator/devices/simulated-network'
 import { FabricEndpoint, FabricSubjects, fabricLimits } from '@quorate/protocol/private'
-import type { NodeOptions } from '../../src/assembly/node-environment.ts'
+import type { NodeOptions } from '../../src/config/node-environment.ts'
 import { latestLevel } from '../../src/limits/level.ts'
 import type { Certificate, Network } from '../../src/mesh/network.ts'
 import type { LogRecord } from '../../src/observe/log.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { GivenUpNodes } from '../../src/assembly/node-given-up.ts'
+import { GivenUpNodes } from '../../src/duties/node-given-up.ts'
 import type { GivenUpNode } from '../../src/storage/folder/given-up-file.ts'
 
 const old = 'a'.repeat(16)

@@ -1,7 +1,7 @@
 import { Simulation } from '@quorate/actors/testing'
 import type { Chunks } from '@quorate/protocol'
 import { expect, test } from 'vitest'
-import { NodeLeadership } from '../../src/assembly/node-leadership.ts'
+import { NodeLeadership } from '../../src/duties/node-leadership.ts'
 import { decodeGossip } from '../../src/replication/leader-gossip.ts'
 
 /** One node's leaderships, with peers that hold no replicas and only record what they are told. */

@@ -1,7 +1,7 @@
 import { chunksOf } from '@quorate/protocol'
 import { expect, test } from 'vitest'
-import { registerGroupMetrics } from '../../src/assembly/group-metrics.ts'
 import { limits } from '../../src/limits/limits.ts'
+import { registerGroupMetrics } from '../../src/metrics/group-metrics.ts'
 import { Metrics } from '../../src/observe/metrics.ts'
 import type { LedGroup } from '../../src/partition/delivery/local-groups.ts'
 import { FakeNode } from '../handlers/fake-node.ts'

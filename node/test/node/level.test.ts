@@ -6,8 +6,8 @@ import {
   transactionId,
 } from '@quorate/protocol'
 import { afterEach, describe, expect, test } from 'vitest'
-import type { NodeOptions } from '../../src/assembly/node-environment.ts'
-import { type LevelDependencies, NodeLevel } from '../../src/assembly/node-level.ts'
+import type { NodeOptions } from '../../src/config/node-environment.ts'
+import { type LevelDependencies, NodeLevel } from '../../src/duties/node-level.ts'
 import { latestLevel } from '../../src/limits/level.ts'
 import { initialMetadata } from '../../src/metadata/initial.ts'
 import { readIdentitySync } from '../../src/storage/folder/identity.ts'

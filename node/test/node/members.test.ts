@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { NodeMembers } from '../../src/assembly/node-members.ts'
+import { NodeMembers } from '../../src/duties/node-members.ts'
 import type { MeshPeer } from '../../src/mesh/peer-book.ts'
 import { type Members, newPlan } from '../../src/storage/folder/plan.ts'
 import { metadataShard } from '../../src/storage/log/log-entry.ts'

@@ -1,7 +1,7 @@
 // How soon a leader is replaced when its node falls silent during writes, in simulated time.
 import { apiSubject, chunksOf } from '@quorate/protocol'
 import { expect, test } from 'vitest'
-import type { NodeOptions } from '../../src/assembly/node-environment.ts'
+import type { NodeOptions } from '../../src/config/node-environment.ts'
 import { TestCluster } from './cluster.ts'
 
 /** Starts three nodes with one partition, and waits until enough PINGs are answered to detect a silent node. */

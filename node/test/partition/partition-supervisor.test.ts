@@ -2,11 +2,11 @@ import { type ActorRef, ActorSystem, noProbe } from '@quorate/actors'
 import { Simulation } from '@quorate/actors/testing'
 import type { WriteResult } from '@quorate/protocol'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
+import { keepVoteRequest, PartitionDirectory } from '../../src/partition/partition-directory.ts'
 import {
   PartitionSupervisor,
   type SupervisorMessage,
-} from '../../src/assembly/partition-supervisor.ts'
-import { keepVoteRequest, PartitionDirectory } from '../../src/partition/partition-directory.ts'
+} from '../../src/partition/partition-supervisor.ts'
 import type { Storage } from '../../src/storage/storage.ts'
 import { atLevel } from '../at-level.ts'
 import { MetadataBuilder } from '../metadata/metadata-builder.ts'

@@ -7,7 +7,7 @@ import {
 } from '@quorate/laboratory/self-test/history/line'
 import { checkHistory } from '@quorate/laboratory/simulator/checkers/check-history'
 import { provokeSites } from '@quorate/laboratory/simulator/plan/probe-table'
-import { optionTable } from '@quorate/node/assembly/config-table'
+import { optionTable } from '@quorate/node/config/config-table'
 import { verbTable } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import { eventNames, pages, render, repository } from './reference.ts'

@@ -1,6 +1,6 @@
 // Observes each node of a fault plan with backups, and changes nothing. It tells checkers/commit-history.ts what the
 // nodes commit, and under which ids they show topics and groups to clients.
-import type { Witness } from '@quorate/node/assembly/node-environment'
+import type { Witness } from '@quorate/node/config/node-environment'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
 import { markScopeOf } from '@quorate/node/handlers/consumers/join'
 import { shardKey } from '@quorate/node/storage/log/log-entry'

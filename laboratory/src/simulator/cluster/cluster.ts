@@ -6,7 +6,7 @@
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
 import type { ByteNetwork } from '@quorate/client/testing'
 import { ownerLogin } from '@quorate/node/access/owner'
-import type { NodeEnvironment, NodeOptions } from '@quorate/node/assembly/node-environment'
+import type { NodeEnvironment, NodeOptions } from '@quorate/node/config/node-environment'
 import type { MeshLimits } from '@quorate/node/mesh/limits'
 import { ProvokedFailure } from '@quorate/node/observe/background-work'
 import { keyBytesMax } from '@quorate/node/partition/intake/key-capacity'

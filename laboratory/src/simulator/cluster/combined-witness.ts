@@ -4,7 +4,7 @@
 // node's progress.
 
 import { simulatedEpochMs } from '@quorate/actors/testing'
-import type { NodeOptions, Witness } from '@quorate/node/assembly/node-environment'
+import type { NodeOptions, Witness } from '@quorate/node/config/node-environment'
 import type { WireReply, WireRequest } from '@quorate/node/doors/nats/wire'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
 import { backlogLevel } from '@quorate/node/limits/level'

@@ -1,7 +1,7 @@
 // Observes each node of a fault plan with a compacted topic, and changes nothing. It passes the committed entries of that
 // topic to checkers/table-ledger.ts, and hides the topic from the other checkers of groups and transactions, which expect
 // only their own traffic.
-import type { Witness } from '@quorate/node/assembly/node-environment'
+import type { Witness } from '@quorate/node/config/node-environment'
 import type { WireRequest } from '@quorate/node/doors/nats/wire'
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { shardKey } from '@quorate/node/storage/log/log-entry'

@@ -3,7 +3,7 @@
 import type { SimulatedHost } from '@quorate/actors/testing'
 import { FabricNetwork } from '@quorate/client/private'
 import type { ByteNetwork } from '@quorate/client/testing'
-import type { NodeEnvironment } from '@quorate/node/assembly/node-environment'
+import type { NodeEnvironment } from '@quorate/node/config/node-environment'
 import { type FabricLimits, type FabricStream, fabricLimits } from '@quorate/protocol/private'
 import { StreamLedger } from '../checkers/stream-ledger.ts'
 import { SimulatedStreamLink, simulatedFabric } from '../devices/simulated-fabric.ts'

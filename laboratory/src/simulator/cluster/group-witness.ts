@@ -3,7 +3,7 @@
 // for a group after each of those events. lease-watch.ts decodes the traffic with members.
 
 import { eventClass } from '@quorate/actors/testing'
-import type { Witness } from '@quorate/node/assembly/node-environment'
+import type { Witness } from '@quorate/node/config/node-environment'
 import type { WireReply, WireRequest } from '@quorate/node/doors/nats/wire'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
 import { groupsLevel, heldLevel } from '@quorate/node/limits/level'

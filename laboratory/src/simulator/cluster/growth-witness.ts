@@ -1,7 +1,7 @@
 // Observes each node of a fault plan with a growing topic, and changes nothing. It collects the records that become
 // readable in that topic and the times at which they are delivered, and hides the topic from the other checkers of groups
 // and transactions, which expect only their own traffic.
-import type { Witness } from '@quorate/node/assembly/node-environment'
+import type { Witness } from '@quorate/node/config/node-environment'
 import type { WireReply, WireRequest } from '@quorate/node/doors/nats/wire'
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { batchesOf } from '@quorate/node/storage/log/compound-entry'

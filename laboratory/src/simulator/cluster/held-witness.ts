@@ -2,7 +2,7 @@
 // what the node commits, which transaction outcomes it reports, and when it asks for a decision on a half
 // message.
 
-import type { Witness } from '@quorate/node/assembly/node-environment'
+import type { Witness } from '@quorate/node/config/node-environment'
 import type { WireReply, WireRequest } from '@quorate/node/doors/nats/wire'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
 import { isDeleted } from '@quorate/node/handlers/common/metadata'

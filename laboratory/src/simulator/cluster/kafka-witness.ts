@@ -1,7 +1,7 @@
 // Reads the ids of Kafka groups from the metadata of the simulated nodes. The checkers of native groups need
 // these ids, so that they can ignore the cursors that mirror committed offsets. It also passes the committed entries
 // on to the checker of Kafka transactions.
-import type { Witness } from '@quorate/node/assembly/node-environment'
+import type { Witness } from '@quorate/node/config/node-environment'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
 import { kafkaTopicOf } from '@quorate/node/metadata/kafka-groups'
 import { type LogEntry, type ShardId, shardKey } from '@quorate/node/storage/log/log-entry'

@@ -5,7 +5,7 @@
 import type { Probe, Random } from '@quorate/actors'
 import { eventClass, type SimulatedHost, type Simulation } from '@quorate/actors/testing'
 import { BrokerNode } from '@quorate/node/assembly/node'
-import type { NodeEnvironment, NodeOptions } from '@quorate/node/assembly/node-environment'
+import type { NodeEnvironment, NodeOptions } from '@quorate/node/config/node-environment'
 import type { EventLog } from '@quorate/node/observe/log'
 import { QuorateError } from '@quorate/protocol'
 import { DiskCrash } from '../devices/crash-points.ts'

@@ -1,7 +1,7 @@
 // Observes each node of a fault plan with timers, and changes nothing. It adds each record that becomes readable in the
 // timers' topic to the history (checkers/timer-history.ts), at the moment when the first node applies its entry.
 import { simulatedEpochMs } from '@quorate/actors/testing'
-import type { Witness } from '@quorate/node/assembly/node-environment'
+import type { Witness } from '@quorate/node/config/node-environment'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
 import { heldLevel } from '@quorate/node/limits/level'
 import { changesOf } from '@quorate/node/partition/parts/change-codec'

@@ -2,7 +2,7 @@
 // message from another node, what those messages say is committed, and every disk operation that
 // changes something.
 
-import type { NodeEnvironment } from '@quorate/node/assembly/node-environment'
+import type { NodeEnvironment } from '@quorate/node/config/node-environment'
 import type { MeshItem } from '@quorate/node/mesh/frame-codec'
 import type { RaftItem } from '@quorate/node/mesh/raft-codec'
 import type { MeshTap } from '@quorate/node/mesh/tap'

@@ -1,6 +1,6 @@
 // Reads the nodes' metadata in a fault plan with zones. A cluster's status cannot show when placement begins to follow
 // the zones, because it also lists zones that the metadata does not have yet.
-import type { Witness } from '@quorate/node/assembly/node-environment'
+import type { Witness } from '@quorate/node/config/node-environment'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
 
 export class ZoneWitness {

@@ -1,7 +1,7 @@
 // `node-give-up` lets an operator declare that a node's disk is permanently lost. It works without a metadata
 // leader, because the metadata log may itself be waiting for that node. Every reachable node is first asked whether
 // it is connected to the lost node. If none of them is, they all store the declaration on disk.
-// assembly/node-given-up.ts and the replicas then act on it.
+// duties/node-given-up.ts and the replicas then act on it.
 
 import { QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'

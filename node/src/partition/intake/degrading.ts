@@ -1,7 +1,7 @@
 // Decides the importance below which topics refuse new records, either on an operator's order or
 // because a node is under resource pressure. Nodes gossip their pressure, so all leaders decide
 // alike. The cluster refuses `normal` topics on its own only if a `high` topic exists, so users who
-// set no importance are not affected. assembly/node-pressure.ts feeds this class.
+// set no importance are not affected. duties/node-pressure.ts feeds this class.
 import { type Degradation, type Importance, importances } from '@quorate/protocol'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { ResourcePressure } from '../../replication/leader-gossip.ts'

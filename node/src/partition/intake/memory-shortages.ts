@@ -1,6 +1,6 @@
 // Tracks which nodes are short of memory. Every replica of a partition holds the same tables, and a follower cannot
 // refuse what its leader has appended. A leader therefore refuses on behalf of all nodes that store the partition.
-// assembly/node-memory.ts and the gossip of peers feed this class.
+// duties/node-memory.ts and the gossip of peers feed this class.
 import type { MemoryShortage } from '../../replication/leader-gossip.ts'
 import type { ReplicaLocation } from '../../replication/shard-nodes.ts'
 

@@ -1,7 +1,7 @@
 // Importance, degrading and limits of backlog, in a simulated cluster.
 import { RetryAfterError, topic } from '@quorate/client'
 import { expect, test } from 'vitest'
-import { NodePressure } from '../../../src/assembly/node-pressure.ts'
+import { NodePressure } from '../../../src/duties/node-pressure.ts'
 import { backlogOf, recordsOf } from '../../backlog/support/backlog.ts'
 import {
   jobs,

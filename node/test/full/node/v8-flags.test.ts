@@ -2,7 +2,7 @@ import { execFile, execFileSync } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 
-const source = new URL('../../../src/assembly/v8-flags.io.ts', import.meta.url)
+const source = new URL('../../../src/runtime/v8-flags.io.ts', import.meta.url)
 const meter = new URL('../../../src/observe/memory-meter.io.ts', import.meta.url)
 const script = `
   import { setV8Flags, tuneForReplicas } from '${source}'

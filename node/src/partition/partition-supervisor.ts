@@ -7,16 +7,13 @@ import type { Actor, ActorContext } from '@quorate/actors'
 import type { MetadataMachine, NodeRecord } from '../metadata/machine.ts'
 import { byName, TopicChanges } from '../metadata/topic-table.ts'
 import { type Assignment, assignmentsIn, type DropOrder } from '../metadata/views.ts'
-import type {
-  PartitionActorOptions,
-  PartitionDependencies,
-} from '../partition/interface/partition-options.ts'
-import { PartitionActor } from '../partition/partition-actor.ts'
-import type { HostedReplica, PartitionDirectory } from '../partition/partition-directory.ts'
-import { termsSkipped } from '../partition/restore/restore-entries.ts'
 import { ApplyHistory } from '../replication/apply-history.ts'
 import { ShardNodes } from '../replication/shard-nodes.ts'
 import { metadataShard, type ShardId, type ShardKey, shardKey } from '../storage/log/log-entry.ts'
+import type { PartitionActorOptions, PartitionDependencies } from './interface/partition-options.ts'
+import { PartitionActor } from './partition-actor.ts'
+import type { HostedReplica, PartitionDirectory } from './partition-directory.ts'
+import { termsSkipped } from './restore/restore-entries.ts'
 
 export type SupervisorMessage =
   /** The topics or the nodes have changed. */

@@ -1,10 +1,10 @@
 // Registers the metrics of traffic: the records, bytes and size of each topic, and the latency of requests, commits and
 // fsyncs. Topics are read from the metadata at each scrape, so the series of a deleted topic end with it.
 
+import type { NodeParts } from '../duties/node-parts.ts'
 import { longPolls } from '../handlers/request-times.ts'
 import type { TopicMetadata } from '../metadata/state.ts'
 import type { Metrics, ReadSamples } from '../observe/metrics.ts'
-import type { NodeParts } from './node-parts.ts'
 
 export type TrafficSources = Pick<
   NodeParts,

@@ -8,6 +8,7 @@ import {
   registerDoorMetrics,
   registerRouterMetrics,
 } from '../doors/nats/door-metrics.ts'
+import type { NodeParts } from '../duties/node-parts.ts'
 import { reachesMetadataQuorum } from '../handlers/common/metadata.ts'
 import { backupTimeLevel } from '../limits/level.ts'
 import type { Mesh } from '../mesh/mesh.ts'
@@ -30,7 +31,6 @@ import { type ShardId, shardKey } from '../storage/log/log-entry.ts'
 import type { DamageReport, Storage } from '../storage/storage.ts'
 import { registerGroupMetrics } from './group-metrics.ts'
 import { type GaugeSources, readUsage } from './limit-gauges.ts'
-import type { NodeParts } from './node-parts.ts'
 import {
   registerLatencyMetrics,
   registerTopicMetrics,

@@ -19,7 +19,6 @@ import type { RaftTiming } from '../replication/raft-owner.ts'
 import type { Disk } from '../storage/disk/disk.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { StorageOptions } from '../storage/storage.ts'
-import type { DegradeLimits } from './node-pressure.ts'
 
 export interface NodeEnvironment {
   readonly disk: Disk
@@ -111,4 +110,11 @@ export interface NodeOptions {
   /** Makes the leaders on this node evict idle producers and transactional ids sooner. */
   readonly evictions?: Partial<EvictionLimits>
   readonly degrade?: Partial<DegradeLimits>
+}
+
+/** The limits at which a node is under resource pressure. 0 disables a limit. */
+export interface DegradeLimits {
+  readonly freeDiskBytes: number
+  readonly memoryBytes: number
+  readonly lagMs: number
 }

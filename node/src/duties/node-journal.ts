@@ -2,9 +2,9 @@
 // errors.
 
 import type { ErrorCode } from '@quorate/protocol'
+import type { NodeEnvironment } from '../config/node-environment.ts'
 import type { WorkName } from '../observe/background-work.ts'
 import type { LogFields } from '../observe/log.ts'
-import type { NodeEnvironment } from './node-environment.ts'
 
 /** The events that an operator should look at. They are logged as warnings. */
 const alarming: ReadonlySet<string> = new Set([

@@ -7,6 +7,7 @@
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { s } from '@quorate/protocol/private'
 import type { PeerMethod } from '../api/peers.ts'
+import type { NodeOptions } from '../config/node-environment.ts'
 import type { Needs } from '../handlers/common/context.ts'
 import { withRequestId } from '../handlers/common/metadata.ts'
 import { type ClusterLevel, firstLevel, latestLevel } from '../limits/level.ts'
@@ -18,7 +19,6 @@ import type { NodeRecord } from '../metadata/state.ts'
 import type { LogFields } from '../observe/log.ts'
 import type { Disk } from '../storage/disk/disk.ts'
 import { readIdentitySync } from '../storage/folder/identity.ts'
-import type { NodeOptions } from './node-environment.ts'
 
 export interface LevelDependencies {
   readonly self: string

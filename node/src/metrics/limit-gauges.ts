@@ -3,6 +3,7 @@
 // on all its replicas, so only the leader reports them.
 
 import { unlimited } from '@quorate/protocol/private'
+import type { NodeParts } from '../duties/node-parts.ts'
 import { type LimitName, limits } from '../limits/limits.ts'
 import {
   type LimitUsage,
@@ -34,7 +35,6 @@ import type { LeaderContext } from '../partition/service/leader-service.ts'
 import type { Steps } from '../scheduling/steps.ts'
 import { defaultDiskReserveBytes } from '../storage/folder/options.ts'
 import { shardKey } from '../storage/log/log-entry.ts'
-import type { NodeParts } from './node-parts.ts'
 
 export type GaugeSources = Pick<
   NodeParts,

@@ -2,18 +2,12 @@
 // or the lag of a group on an important topic. It checks only while some topic has low or high importance. Pressure on
 // disk or memory ends only once usage is clearly back within the limit, so that the state does not flap. node-watch.ts
 // calls `tick`, and the result goes to partition/intake/degrading.ts on every node.
+import type { DegradeLimits } from '../config/node-environment.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
 import type { LedGroup, LocalGroups } from '../partition/delivery/local-groups.ts'
 import type { Degrading } from '../partition/intake/degrading.ts'
 import type { ResourcePressure } from '../replication/leader-gossip.ts'
 import { roughDurationText, roughSizeText } from '../text/units.ts'
-
-/** The limits at which a node is under resource pressure. 0 disables a limit. */
-export interface DegradeLimits {
-  readonly freeDiskBytes: number
-  readonly memoryBytes: number
-  readonly lagMs: number
-}
 
 export interface PressureDependencies {
   /** Reacts when the free disk space falls below the reserve itself. */

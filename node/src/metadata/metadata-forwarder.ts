@@ -7,10 +7,10 @@ import { s } from '@quorate/protocol/private'
 import type { PeerMethod, Peers } from '../api/peers.ts'
 import type { Respond } from '../api/request.ts'
 import { limits } from '../limits/limits.ts'
-import { errorCodeSchema } from '../metadata/machine-codec.ts'
-import type { MetadataMessage, ProposalResult } from '../metadata/metadata-message.ts'
-import { parseMetadataRequest } from '../metadata/metadata-request.ts'
-import type { MetadataForwarder } from '../metadata/request-router.ts'
+import { errorCodeSchema } from './machine-codec.ts'
+import type { MetadataMessage, ProposalResult } from './metadata-message.ts'
+import { parseMetadataRequest } from './metadata-request.ts'
+import type { MetadataForwarder } from './request-router.ts'
 
 interface Context {
   readonly metadataActor: ActorRef<MetadataMessage>

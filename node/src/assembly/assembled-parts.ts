@@ -5,10 +5,24 @@
 import { type ActorRef, ActorSystem, noProbe } from '@quorate/actors'
 import type { Guard } from '../access/guard.ts'
 import { Logins } from '../access/logins.ts'
+import type { NodeEnvironment, NodeOptions } from '../config/node-environment.ts'
 import { CoreRouter } from '../core-messaging/router.ts'
-import type { KafkaDoor } from '../doors/kafka/listener.ts'
-import type { NatsDoor } from '../doors/nats/listener.ts'
-import type { NodeContext } from '../handlers/common/context.ts'
+import { guardedHost, Later, type LaterMessage } from '../duties/later.ts'
+import { NodeAccess } from '../duties/node-access.ts'
+import { NodeAge } from '../duties/node-age.ts'
+import { NodeChanges } from '../duties/node-changes.ts'
+import { NodeFabric } from '../duties/node-fabric.ts'
+import { NodeFullDisk } from '../duties/node-full-disk.ts'
+import { GivenUpNodes } from '../duties/node-given-up.ts'
+import { NodeHealth } from '../duties/node-health.ts'
+import { NodeJournal } from '../duties/node-journal.ts'
+import { NodeLeadership } from '../duties/node-leadership.ts'
+import { NodeLevel } from '../duties/node-level.ts'
+import { NodeMembers } from '../duties/node-members.ts'
+import { NodeMemory } from '../duties/node-memory.ts'
+import type { NodeParts, OpenNode } from '../duties/node-parts.ts'
+import { defaultLagMs, diskReserves, NodePressure } from '../duties/node-pressure.ts'
+import { NodeSecrets } from '../duties/node-secrets.ts'
 import { TopicIds } from '../handlers/common/topic-ids.ts'
 import { ratePeers } from '../handlers/consumers/rate-loans.ts'
 import { moveDependencies } from '../handlers/dead-letters/moves.ts'
@@ -17,12 +31,10 @@ import { otherPartitions } from '../handlers/transactions/transact.ts'
 import { firstLevel, sizeLevel } from '../limits/level.ts'
 import { memoryShares, recommendedMemory } from '../limits/memory-shares.ts'
 import { defaultMeshLimits } from '../mesh/limits.ts'
-import type { Mesh } from '../mesh/mesh.ts'
 import type { Network } from '../mesh/network.ts'
 import { initialMetadata } from '../metadata/initial.ts'
 import { kafkaTopicOf } from '../metadata/kafka-groups.ts'
 import type { MetadataMachine } from '../metadata/machine.ts'
-import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import { BackgroundWork, type WorkName } from '../observe/background-work.ts'
 import { Metrics } from '../observe/metrics.ts'
 import type { NodeProbe } from '../observe/probes.ts'
@@ -40,34 +52,6 @@ import { readMembersSync, saveMembers } from '../storage/folder/members-file.ts'
 import { defaultDiskReserveBytes } from '../storage/folder/options.ts'
 import { metadataShard, parseShardKey, type ShardKey } from '../storage/log/log-entry.ts'
 import type { LogHole, OpenedStorage, Storage } from '../storage/storage.ts'
-import { guardedHost, Later, type LaterMessage } from './later.ts'
-import { NodeAccess } from './node-access.ts'
-import { NodeAge } from './node-age.ts'
-import { NodeChanges } from './node-changes.ts'
-import type { NodeEnvironment, NodeOptions } from './node-environment.ts'
-import { NodeFabric } from './node-fabric.ts'
-import { NodeFullDisk } from './node-full-disk.ts'
-import { GivenUpNodes } from './node-given-up.ts'
-import { NodeHealth } from './node-health.ts'
-import { NodeJournal } from './node-journal.ts'
-import { NodeLeadership } from './node-leadership.ts'
-import { NodeLevel } from './node-level.ts'
-import { NodeMembers } from './node-members.ts'
-import { NodeMemory } from './node-memory.ts'
-import { defaultLagMs, diskReserves, NodePressure } from './node-pressure.ts'
-import { NodeSecrets } from './node-secrets.ts'
-
-/** Gives access to the parts of the node that exist only once it accepts connections. */
-export interface OpenNode {
-  door(): NatsDoor
-  kafkaDoor(): KafkaDoor | undefined
-  mesh(): Mesh
-  context(): NodeContext
-  metadataActor(): ActorRef<MetadataMessage>
-  address(): string
-  kafkaAddress(): string | undefined
-  stopping(): boolean
-}
 
 /** The actors that do only background work. The runtime restarts them after a failure. */
 const workOfActor: Readonly<Record<string, WorkName>> = {
@@ -76,7 +60,7 @@ const workOfActor: Readonly<Record<string, WorkName>> = {
   watch: 'watch',
 }
 
-export class NodeParts {
+export class AssembledParts implements NodeParts {
   readonly nodeId: string
   readonly open: OpenNode
   readonly metrics: Metrics
@@ -109,11 +93,8 @@ export class NodeParts {
   readonly router: CoreRouter
   readonly pacer: SnapshotPacer
   readonly liveness: NodeLiveness
-  /** The node's place on a fabric, if it uses one. */
   readonly fabric: NodeFabric | undefined
-  /** The network of the door and the mesh. */
   readonly network: Network
-  /** This node's copy of the cluster metadata, with the entries that it has applied so far. */
   machine: MetadataMachine
 
   constructor(given: NodeEnvironment, options: NodeOptions, opened: OpenedStorage, open: OpenNode) {
@@ -358,7 +339,6 @@ export class NodeParts {
     return this.machine.nodeById(node)?.address ?? this.members.get(node)?.address
   }
 
-  /** Returns the addresses of all other nodes, including those that are down. */
   otherAddresses(): string[] {
     const others = this.members.ids().filter((node) => node !== this.nodeId)
     return others.flatMap((node) => this.addressOf(node) ?? [])
