@@ -6,7 +6,6 @@ import type { Host } from '@quorate/actors'
 import { ownerName } from '@quorate/protocol/private'
 import type { Caller, Login } from '../api/caller.ts'
 import { sourceOf } from '../scheduling/fair-queue.ts'
-import { TimeShares } from '../scheduling/time-shares.ts'
 import type { Guard } from './guard.ts'
 import { Handshakes } from './handshakes.ts'
 import { type ClusterSecrets, verifyOwnerProof } from './owner.ts'
@@ -50,8 +49,6 @@ export interface LoginsOptions extends Pick<PasswordDependencies, 'nonce' | 'has
 
 export class Logins {
   readonly handshakes: Handshakes
-  /** The time that those who have logged in get, at all doors together. */
-  readonly shares: TimeShares
   readonly #guard: Guard
   readonly #secrets: ClusterSecrets | undefined
   readonly #passwords: Passwords
@@ -64,7 +61,6 @@ export class Logins {
     this.#secrets = secrets
     this.#nonce = nonce
     this.handshakes = new Handshakes(host)
-    this.shares = new TimeShares(host)
     const monotonicMs = (): number => host.monotonicMs()
     this.#passwords = new Passwords({ current: guard.current, monotonicMs, nonce, hashPassword })
   }

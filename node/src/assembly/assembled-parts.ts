@@ -46,6 +46,7 @@ import {
 import { PartitionDirectory } from '../partition/partition-directory.ts'
 import { NodeLiveness } from '../replication/node-liveness.ts'
 import { SnapshotPacer } from '../replication/snapshot-pacer.ts'
+import { TimeShares } from '../scheduling/time-shares.ts'
 import { readGivenUpSync, saveGivenUp } from '../storage/folder/given-up-file.ts'
 import { saveIdentity } from '../storage/folder/identity.ts'
 import { readMembersSync, saveMembers } from '../storage/folder/members-file.ts'
@@ -76,6 +77,7 @@ export class AssembledParts implements NodeParts {
   readonly directory = new PartitionDirectory()
   readonly guard: Guard
   readonly logins: Logins
+  readonly shares: TimeShares
   readonly secrets: NodeSecrets
   readonly access: NodeAccess
   readonly members: NodeMembers
@@ -133,6 +135,7 @@ export class AssembledParts implements NodeParts {
     this.guard = this.access.guard
     this.secrets = new NodeSecrets(this)
     this.logins = this.#createLogins()
+    this.shares = new TimeShares(host)
     this.members = this.#createMembers()
     this.givenUp = this.#createGivenUp()
     this.level = this.#createLevel()
@@ -222,7 +225,7 @@ export class AssembledParts implements NodeParts {
 
   #createShared(): SharedServices {
     return createSharedServices({
-      decoder: new BatchDecoder(this.logins.shares, this.environment.inflater),
+      decoder: new BatchDecoder(this.shares, this.environment.inflater),
       memory: { ...memoryShares(recommendedMemory), ...this.options.memory },
       held: {
         led: new Map(),

@@ -33,7 +33,7 @@ export function createContext(parts: NodeParts, peers: Peers): NodeContext {
     plan: publicPlanOf(parts.opened.identity.plan),
     guard: parts.guard,
     log: environment.log,
-    shares: parts.logins.shares,
+    shares: parts.shares,
     reports,
     access: parts.access,
     metadata: () => parts.machine,

@@ -9,12 +9,12 @@ import { kafkaLevel } from '../limits/level.ts'
 
 type DoorParts = Pick<
   NodeParts,
-  'options' | 'environment' | 'open' | 'guard' | 'logins' | 'level' | 'health' | 'shared'
+  'options' | 'environment' | 'open' | 'guard' | 'logins' | 'shares' | 'level' | 'health' | 'shared'
 >
 
 /** Returns the door, which does not listen yet, or undefined if the node has no Kafka address. */
 export function createKafkaDoor(parts: DoorParts, dispatch: Dispatch): KafkaDoor | undefined {
-  const { options, environment, open, guard, logins } = parts
+  const { options, environment, open, guard, logins, shares } = parts
   const { host, log } = environment
   if (options.kafka === undefined) return undefined
   return new KafkaDoor(
@@ -28,6 +28,7 @@ export function createKafkaDoor(parts: DoorParts, dispatch: Dispatch): KafkaDoor
       dispatch,
       guard,
       logins,
+      shares,
       log,
       certificate: () => environment.certificate?.(),
       whyUnavailable: () => whyUnavailable(parts),

@@ -143,7 +143,7 @@ export class BrokerNode {
 
   /** What the HTTP API needs from this node. */
   get api(): ApiNode {
-    const { nodeId, guard, logins, secrets, options, opened } = this.#parts
+    const { nodeId, guard, logins, shares, secrets, options, opened } = this.#parts
     const dispatch: Dispatch = (call) => {
       admit(this.#parts, call)
       this.#dispatch(call)
@@ -152,7 +152,7 @@ export class BrokerNode {
     const { host } = parseAddress(this.#address)
     const { version } = options
     const precheck = createPrecheck(this.#context)
-    return { nodeId, clusterId, host, version, guard, logins, secrets, dispatch, precheck }
+    return { nodeId, clusterId, host, version, guard, logins, shares, secrets, dispatch, precheck }
   }
 
   /** Returns the monitoring pages that standard NATS tools request. */
@@ -285,6 +285,7 @@ export class BrokerNode {
         router: parts.router,
         guard: parts.guard,
         logins: parts.logins,
+        shares: parts.shares,
         certificate: () => environment.certificate?.(),
         api: (request) => handler(request),
         limits: natsLimitsWithin(parts.shared.memory),
@@ -336,7 +337,7 @@ export class BrokerNode {
     })
     handle = natsAdapter(this.#dispatch, {
       precheck: createPrecheck(this.#context),
-      shares: parts.logins.shares,
+      shares: parts.shares,
     })
     handle = parts.environment.witness?.serving(this.#context, handle) ?? handle
     this.#supervisor = spawnSupervisor(parts, peers, registrar)

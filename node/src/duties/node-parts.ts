@@ -21,6 +21,7 @@ import type { SharedServices } from '../partition/interface/shared-services.ts'
 import type { PartitionDirectory } from '../partition/partition-directory.ts'
 import type { NodeLiveness } from '../replication/node-liveness.ts'
 import type { SnapshotPacer } from '../replication/snapshot-pacer.ts'
+import type { TimeShares } from '../scheduling/time-shares.ts'
 import type { OpenedStorage, Storage } from '../storage/storage.ts'
 import type { LaterMessage } from './later.ts'
 import type { NodeAccess } from './node-access.ts'
@@ -67,6 +68,8 @@ export interface NodeParts {
   readonly directory: PartitionDirectory
   readonly guard: Guard
   readonly logins: Logins
+  /** The time that clients get, at all doors together. */
+  readonly shares: TimeShares
   readonly secrets: NodeSecrets
   readonly access: NodeAccess
   readonly members: NodeMembers

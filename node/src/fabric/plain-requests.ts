@@ -30,7 +30,15 @@ import {
 /** What plain requests share with the connections of the NATS door. */
 export type PlainContext = Pick<
   DoorContext,
-  'api' | 'counts' | 'guard' | 'limits' | 'log' | 'logins' | 'requestsInWork' | 'strangerLog'
+  | 'api'
+  | 'counts'
+  | 'guard'
+  | 'limits'
+  | 'log'
+  | 'logins'
+  | 'requestsInWork'
+  | 'shares'
+  | 'strangerLog'
 >
 
 /** The fields of a message in the reply to `receive` that this file uses. */
@@ -91,7 +99,7 @@ export class PlainRequests {
 
   /** Serves or refuses one request. It never throws, because that would stop the NATS client from reading. */
   receive(message: BusMessage): void {
-    const { counts, limits, logins } = this.#context
+    const { counts, limits, shares } = this.#context
     const waiting = this.#waiting
     if (
       waiting.count >= limits.requestsPerClientMax ||
@@ -107,7 +115,7 @@ export class PlainRequests {
     const sizeBytes = message.payload.byteLength + (message.headers()?.byteLength ?? 0)
     waiting.count += 1
     waiting.bytes += sizeBytes
-    logins.shares.run(this.#caller, () => {
+    shares.run(this.#caller, () => {
       waiting.count -= 1
       waiting.bytes -= sizeBytes
       this.#attempt(message, () => this.#receive(message))

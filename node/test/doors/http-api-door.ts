@@ -14,6 +14,7 @@ import { CurrentAccess, openTable, type User } from '../../src/access/table.ts'
 import { tokenVerifier } from '../../src/access/verifiers.ts'
 import type { ApiCall, Dispatch } from '../../src/api/request.ts'
 import { type HttpDoor, type HttpDoorOptions, openHttpDoor } from '../../src/doors/http/http.io.ts'
+import { TimeShares } from '../../src/scheduling/time-shares.ts'
 import { strictLog } from './strict-log.ts'
 
 export const ada: User = {
@@ -59,7 +60,15 @@ export async function openApiDoor({
   }) as Dispatch
   const secrets = { proven: () => script.secrets[0]!, accepted: () => script.secrets }
   const names = { nodeId: 'n1', clusterId: 'c1', version: '1.2.3', host: 'n1.example' }
-  const node = { ...names, guard, logins, secrets, dispatch, precheck: () => script.precheck() }
+  const node = {
+    ...names,
+    guard,
+    logins,
+    shares: new TimeShares(host),
+    secrets,
+    dispatch,
+    precheck: () => script.precheck(),
+  }
   const proxies = new BlockList()
   if (isProxied) proxies.addAddress('127.0.0.1')
   const none = () => []

@@ -20,6 +20,7 @@ import { type HttpDoor, openHttpDoor } from '../../src/doors/http/http.io.ts'
 import { keyPairOf } from '../../src/mesh/key-pair.io.ts'
 import type { Certificate } from '../../src/mesh/network.ts'
 import { recordingLog } from '../../src/observe/log.ts'
+import { TimeShares } from '../../src/scheduling/time-shares.ts'
 
 const chosen = 'correct: horse battery'
 const withToken = (id: number, name: string, role?: User['role']): User => ({
@@ -82,7 +83,8 @@ async function open({
     metrics: () => ({ contentType: 'text/plain', body: '', bodySteps: renderMetrics() }),
     nats: () => ({ varz: () => ({}), connz: () => ({}) }),
   }
-  const access = () => (isStarting ? undefined : { guard, logins })
+  const shares = new TimeShares(host)
+  const access = () => (isStarting ? undefined : { guard, logins, shares })
   door = await new Promise((resolve, reject) =>
     openHttpDoor(
       {

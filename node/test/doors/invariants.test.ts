@@ -13,7 +13,7 @@ import { MemoryDoor } from './memory-door.ts'
 test('a user cannot release what another has taken', () => {
   const allowance = new Allowance(10)
   allowance.take(undefined, 1)
-  expect(() => allowance.release({ user: 'ada', credential: 1 }, 1)).toThrow('assertion failed')
+  expect(() => allowance.release({ user: 'ada' }, 1)).toThrow('assertion failed')
 })
 
 test('a route cannot replace another', () => {

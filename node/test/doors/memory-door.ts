@@ -31,7 +31,7 @@ export interface MemoryDoorOptions {
   readonly access?: (
     host: Host,
     log: EventLog,
-  ) => Pick<NatsDoorOptions, 'guard' | 'logins' | 'certificate'>
+  ) => Pick<NatsDoorOptions, 'guard' | 'logins' | 'shares' | 'certificate'>
 }
 
 export class MemoryDoor {

@@ -4,9 +4,9 @@ import { joinChunks } from '@quorate/protocol'
 import { expect, test } from 'vitest'
 import { Audit } from '../../src/access/audit.ts'
 import { Guard } from '../../src/access/guard.ts'
-import { Logins } from '../../src/access/logins.ts'
 import { CurrentAccess, openTable } from '../../src/access/table.ts'
 import { ConnectedCaller } from '../../src/api/caller.ts'
+import { TimeShares } from '../../src/scheduling/time-shares.ts'
 import { MemoryDoor } from './memory-door.ts'
 
 /** Opens a door at which every request and frame takes 4 ms. `served` lists their topics and payloads. */
@@ -32,10 +32,9 @@ function openSlowDoor() {
       const guard = new Guard(new CurrentAccess(openTable, false), new Audit(log, simulated))
       const host = {
         monotonicMs: () => simulated.monotonicMs() + workedMs,
-        setTimer: simulated.setTimer.bind(simulated),
         nextTurn: simulated.nextTurn.bind(simulated),
       }
-      return { guard, logins: new Logins({ guard, host, nonce: () => 'key' }) }
+      return { guard, shares: new TimeShares(host) }
     },
   })
   const peer = (channel: string) => {

@@ -1,4 +1,5 @@
 // What standard NATS clients get for their requests over a fabric, with simulated nodes on the simulated NATS.
+
 import { Simulation } from '@quorate/actors/testing'
 import { chunksOf, decodeHeaders, emptyChunks, verbTable } from '@quorate/protocol'
 import { type Bus, FabricSubjects } from '@quorate/protocol/private'
@@ -13,6 +14,7 @@ import { defaultNatsDoorLimits, type NatsDoorLimits } from '../../src/doors/nats
 import type { WireRequest } from '../../src/doors/nats/wire.ts'
 import { PlainRequests } from '../../src/fabric/plain-requests.ts'
 import { silentLog } from '../../src/observe/log.ts'
+import { TimeShares } from '../../src/scheduling/time-shares.ts'
 import type { TestClient } from '../node/client.ts'
 import { TestCluster } from '../node/cluster.ts'
 import { PlainClient } from './plain-client.ts'
@@ -279,6 +281,7 @@ describe('the limits on requests in progress', () => {
       limits: { ...defaultNatsDoorLimits, ...limits },
       log: silentLog,
       logins: new Logins({ guard, host, nonce: () => '' }),
+      shares: new TimeShares(host),
       requestsInWork: { count: 0, bytes: 0 },
       strangerLog: silentLog,
     }

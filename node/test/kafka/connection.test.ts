@@ -36,7 +36,7 @@ describe('requests of one connection', () => {
     const peers = ['10.0.0.1:1', '10.0.0.1:2', '10.0.0.1:3', '10.0.0.2:1']
     const links = peers.map((peer) => rig.connect(peer))
     const served: string[] = []
-    const { shares } = rig.door.context.logins
+    const { shares } = rig.door.context
     const spent = vi.spyOn(shares, 'isSpent', 'get').mockReturnValue(true)
     for (const link of links) {
       vi.spyOn(link, 'write').mockImplementation(() => {
@@ -63,7 +63,7 @@ describe('requests of one connection', () => {
 
   test('wait for the next turn, in order, when the time share is used up', () => {
     const rig = new DoorRig()
-    const { shares } = rig.door.context.logins
+    const { shares } = rig.door.context
     const spent = vi
       .spyOn(shares, 'isSpent', 'get')
       .mockImplementation(() => rig.started.length > 0)

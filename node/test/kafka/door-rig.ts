@@ -39,7 +39,7 @@ export class DoorRig {
   constructor(mode: GuardedOptions['mode'] = 'open', limits: Partial<KafkaDoorLimits> = {}) {
     this.access = new GuardedDoor({ mode })
     const { context } = this.access.memory.door
-    const { guard, logins, log, certificate } = context
+    const { guard, logins, shares, log, certificate } = context
     const held = ({ caller, fetchBytesMax }: KafkaExchange, records?: Chunks | null) =>
       resultOf<number>((resume) => {
         const answer = (value = 0) => resume({ value })
@@ -53,7 +53,7 @@ export class DoorRig {
       })
     this.door = new KafkaDoor(
       {
-        ...{ guard, logins, log, certificate },
+        ...{ guard, logins, shares, log, certificate },
         host: this.access.memory.simulation.host('kafka'),
         taskHost: context,
         dispatch: () => {},

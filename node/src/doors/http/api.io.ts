@@ -198,7 +198,7 @@ export class HttpApi {
 
   async #loginBody(exchange: Exchange): Promise<RequestFields> {
     const bytes = await exchange.readBody(this.#limits.loginBytesMax)
-    return exchange.compute(this.#node().logins.shares, parseBody(bytes))
+    return exchange.compute(this.#node().shares, parseBody(bytes))
   }
 
   async #logOut(exchange: Exchange): Promise<ApiAnswer> {
@@ -263,7 +263,7 @@ export class HttpApi {
     exchange: Exchange,
     url: RoutedUrl,
   ): Promise<RoutedRequest> {
-    const { precheck, logins } = this.#node()
+    const { precheck, shares } = this.#node()
     const path = pathFieldsOf(endpoint, url.parameters)
     const target = targetOf(endpoint, path)
     try {
@@ -279,7 +279,7 @@ export class HttpApi {
       const body = bytes === undefined ? {} : yield* parseBody(bytes, endpoint.verbatim)
       return yield* decodedBody(endpoint, path, { query: url.query, body, idempotencyKey })
     }
-    return { ...target, body: await exchange.compute(logins.shares, decode()) }
+    return { ...target, body: await exchange.compute(shares, decode()) }
   }
 
   /** Runs a call that may wait for a long time. It rejects as soon as the login ends, so no later record is revealed. */

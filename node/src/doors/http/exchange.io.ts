@@ -202,7 +202,7 @@ export class Exchange {
   }
 
   /** Runs one operation as this request's caller, and resolves with its reply. */
-  call({ dispatch, logins }: ApiNode, invocation: RoutedRequest): Promise<unknown> {
+  call({ dispatch, shares }: ApiNode, invocation: RoutedRequest): Promise<unknown> {
     if (this.caller.closed) return Promise.reject(closed())
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
     const timeoutMs = waitMsOf(invocation) + this.#load.limits.answerMs
@@ -218,7 +218,7 @@ export class Exchange {
       respond: resolve,
       fail: reject,
     } as ApiCall<Verb>
-    logins.shares.run(this.caller, () => {
+    shares.run(this.caller, () => {
       try {
         if (waiting !== undefined) dispatch(waiting)
       } catch (error) {

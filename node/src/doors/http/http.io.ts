@@ -13,6 +13,7 @@ import { invariant, required } from '../../observe/invariants.ts'
 import type { EventLog } from '../../observe/log.ts'
 import { Allowance } from '../../scheduling/allowance.ts'
 import { FairQueue, sourceOf } from '../../scheduling/fair-queue.ts'
+import { ReadTurns } from '../../scheduling/read-turns.io.ts'
 import { finished, type Steps } from '../../scheduling/steps.ts'
 import { formatAddress, parseAddress } from '../../text/address.ts'
 import { rationedLog } from '../common/rationed-log.ts'
@@ -21,7 +22,7 @@ import type { ApiOptions, HttpApi } from './api.io.ts'
 import { Exchange, type HttpLoad } from './exchange.io.ts'
 import { type HttpLimits, httpLimits } from './limits.ts'
 import { type HttpAccess, type HttpRequest, serveHttp } from './login.ts'
-import { PacedSocket, ReadTurns } from './paced-socket.io.ts'
+import { PacedSocket } from './paced-socket.io.ts'
 import { type HttpAnswer, type HttpSources, textAnswer } from './routes.ts'
 
 // An `import` would read every export of node:http, and its WebSocket classes load a whole HTTP client.
@@ -237,7 +238,7 @@ function answer(
   const release = connection.hold()
   const cancel = serveHttp(asked, options.sources, access, (compute, login) => {
     if (login !== undefined) connection.keep(response, limits.keepAliveMs, login.user)
-    const shares = access?.logins.shares
+    const shares = access?.shares
     const payer = { login, door: 'http', peer: sourceOf(asked.peer) } as const
     const finish = (found: HttpAnswer): void => {
       if (connection.destroyed) return

@@ -5,11 +5,13 @@ import type { RoleName } from '@quorate/protocol/private'
 import type { Guard } from '../../access/guard.ts'
 import type { Credentials, Logins } from '../../access/logins.ts'
 import type { Login } from '../../api/caller.ts'
+import type { TimeShares } from '../../scheduling/time-shares.ts'
 import { answerHttp, type HttpAnswer, type HttpSources, textAnswer, type Viewer } from './routes.ts'
 
 export interface HttpAccess {
   readonly guard: Guard
   readonly logins: Logins
+  readonly shares: TimeShares
 }
 
 export interface HttpRequest {

@@ -5,36 +5,14 @@
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
-import { FairQueue, sourceOf } from '../../scheduling/fair-queue.ts'
+import { sourceOf } from '../../scheduling/fair-queue.ts'
+import type { ReadTurns } from '../../scheduling/read-turns.io.ts'
 
 const sliceBytes = 1024
 /** A body is only copied, so its slices may be larger. */
 const bodySliceBytes = 64 * 1024
-const slicesPerTurn = 4
 /** How long a client that is turned away has to read the answer. */
 const lastAnswerMs = 1000
-
-/** Limits the slices that all connections together get in one turn of the event loop. Sources take turns. */
-export class ReadTurns {
-  /** The limit on connections bounds this queue, because each has at most one entry. */
-  readonly #waiting = new FairQueue<() => void>(Number.POSITIVE_INFINITY)
-  #isScheduled = false
-
-  request(source: string, read: () => void): void {
-    this.#waiting.add(source, read)
-    this.#schedule()
-  }
-
-  #schedule(): void {
-    if (this.#isScheduled || this.#waiting.size === 0) return
-    this.#isScheduled = true
-    setImmediate(() => {
-      this.#isScheduled = false
-      for (let slice = 0; slice < slicesPerTurn; slice++) this.#waiting.take()?.()
-      this.#schedule()
-    })
-  }
-}
 
 /** Stands in for a TCP or TLS socket, with the methods that node:http uses. */
 export class PacedSocket extends Duplex {

@@ -226,12 +226,12 @@ export class KafkaConnection implements LinkHandlers {
     const payer: Payer = this.#lacksLogin
       ? { login: undefined, door: 'kafka', peer: sourceOf(this.#link.peer) }
       : this.#caller
-    this.#context.logins.shares.run(payer, () => this.#attempt(() => this.#startRequests()))
+    this.#context.shares.run(payer, () => this.#attempt(() => this.#startRequests()))
   }
 
   #startRequests(): void {
     while (this.#pipeline.startNext()) {
-      if (!this.#context.logins.shares.isSpent) continue
+      if (!this.#context.shares.isSpent) continue
       this.#takeTurn()
       return
     }

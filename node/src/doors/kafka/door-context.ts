@@ -8,6 +8,7 @@ import type { Certificate } from '../../mesh/network.ts'
 import type { EventLog } from '../../observe/log.ts'
 import type { FairQueue } from '../../scheduling/fair-queue.ts'
 import type { TaskHost } from '../../scheduling/task.ts'
+import type { TimeShares } from '../../scheduling/time-shares.ts'
 import type { KafkaAdapters } from './apis/context.ts'
 import type { FetchBuffers } from './apis/fetch-buffers.ts'
 import type { FrameBudget } from './budget.ts'
@@ -23,6 +24,7 @@ export interface KafkaDoorServices {
   readonly dispatch: Dispatch
   readonly guard: Guard
   readonly logins: Logins
+  readonly shares: TimeShares
   readonly log: EventLog
   /** Returns the certificate for new TLS connections, or undefined if the node has none. */
   certificate(): Certificate | undefined

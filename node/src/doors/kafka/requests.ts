@@ -184,7 +184,7 @@ export class KafkaRequests {
   ): Task<FrameReply> {
     this.#context.requestCounts.add(api, firstError(response))
     const steps = writeResponse({ api, version }, correlationId, response)
-    const frame = yield* this.#context.logins.shares.paced(this.#caller, steps)
+    const frame = yield* this.#context.shares.paced(this.#caller, steps)
     return this.#dismissal ? { frame, close: this.#dismissal } : { frame }
   }
 

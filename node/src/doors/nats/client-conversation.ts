@@ -107,7 +107,7 @@ export class ClientConversation {
     this.#rights = new SubjectRights(context.guard, this.#caller, context.monotonicMs)
     this.#requests = new ClientRequests(context, this.#caller, () => this.checkFlow())
     this.#deadline = new WriteDeadline(context.limits.writeDeadlineMs)
-    this.#fanOut = new FanOutQueue(context.logins.shares, this.#caller)
+    this.#fanOut = new FanOutQueue(context.shares, this.#caller)
     this.#subscriber = {
       clientId,
       fill: () => this.backlogBytes / context.limits.backlogBytesMax,
@@ -428,11 +428,11 @@ export class ClientConversation {
 
   /** Ends all subscriptions at once, but takes them out of the router in steps, because there may be 100,000. */
   #removeAll(): void {
-    const { logins, log } = this.#context
+    const { shares, log } = this.#context
     const ended = [...this.#subscriptions.values()]
     for (const subscription of ended) subscription.hasEnded = true
     this.#subscriptions.clear()
-    logins.shares.begin(this.#caller, this.#withdrawing(ended), (error) =>
+    shares.begin(this.#caller, this.#withdrawing(ended), (error) =>
       log.error('door.connection-failed', { from: this.#link.peer, error }),
     )
   }

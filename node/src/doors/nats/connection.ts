@@ -251,7 +251,7 @@ export class NatsConnection implements LinkHandlers {
   }
 
   #pauseClientIfSpent(conversation: ClientConversation): void {
-    const { shares } = this.#context.logins
+    const { shares } = this.#context
     if (conversation.awaitsTurn || !shares.isSpent) return
     this.#parser.pause()
     conversation.awaitsTurn = true
@@ -268,7 +268,7 @@ export class NatsConnection implements LinkHandlers {
 
   /** Pauses the whole connection, so that its frames stay in order and the backlog stays in the peer's bounded queue. */
   #pausePeerIfSpent({ payer }: AcceptedPeer): void {
-    const { shares } = this.#context.logins
+    const { shares } = this.#context
     if (payer === undefined || this.#peerAwaitsTurn || !shares.isSpent) return
     this.#peerAwaitsTurn = true
     this.#parser.pause()
@@ -478,7 +478,7 @@ export class NatsConnection implements LinkHandlers {
   #attempt(run: () => void): void {
     try {
       if (this.#state.kind === 'peer' && this.#state.peer.payer === undefined) run()
-      else this.#context.logins.shares.measure(run)
+      else this.#context.shares.measure(run)
     } catch (error) {
       this.#context.log.error('door.connection-failed', { from: this.#link.peer, error })
       this.end('failed')

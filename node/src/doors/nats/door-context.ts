@@ -9,6 +9,7 @@ import type { MeshAcceptor } from '../../mesh/inbox.ts'
 import type { Certificate } from '../../mesh/network.ts'
 import type { EventLog } from '../../observe/log.ts'
 import type { FairQueue } from '../../scheduling/fair-queue.ts'
+import type { TimeShares } from '../../scheduling/time-shares.ts'
 import type { NatsDoorLimits } from './limits.ts'
 import type { WireHandler } from './wire.ts'
 
@@ -63,6 +64,7 @@ export interface DoorContext {
   readonly acceptor: MeshAcceptor | undefined
   readonly guard: Guard
   readonly logins: Logins
+  readonly shares: TimeShares
   /** The connections that are limited because they have not logged in. Each is represented by a way to close it. */
   readonly strangers: FairQueue<() => void>
   /** Returns the certificate for new TLS connections, or undefined if the node has none. */

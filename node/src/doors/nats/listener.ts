@@ -23,6 +23,7 @@ import {
 import { required } from '../../observe/invariants.ts'
 import type { EventLog } from '../../observe/log.ts'
 import { FairQueue } from '../../scheduling/fair-queue.ts'
+import { TimeShares } from '../../scheduling/time-shares.ts'
 import { parseAddress } from '../../text/address.ts'
 import { rationedLog } from '../common/rationed-log.ts'
 import { NatsConnection } from './connection.ts'
@@ -55,6 +56,8 @@ export interface NatsDoorOptions {
   readonly guard?: Guard
   /** Authenticates clients by the table of `guard`. The default admits users, but not the owner. */
   readonly logins?: Logins
+  /** The node's scheduler. Without it, the door has one of its own. */
+  readonly shares?: TimeShares
   /** Returns the certificate for new TLS connections. Without one, the door offers no TLS. */
   readonly certificate?: () => Certificate | undefined
   readonly log: EventLog
@@ -130,6 +133,7 @@ export class NatsDoor {
       acceptor: options.acceptor,
       guard,
       logins: options.logins ?? new Logins({ guard, host, nonce }),
+      shares: options.shares ?? new TimeShares(host),
       strangers: new FairQueue(limits.loginsWaitingMax),
       certificate: () => options.certificate?.(),
       log,
