@@ -5,8 +5,6 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { keyedRandom } from '@quorate/actors'
-import { commandPath } from '@quorate/cli/common/command'
-import { createProgram } from '@quorate/cli/program'
 import { traceKindTable } from '@quorate/laboratory/self-test/trace/trace-kinds'
 import { messageKinds } from '@quorate/laboratory/simulator/devices/message-faults'
 import { anomalyTable } from '@quorate/laboratory/simulator/history/anomaly'
@@ -24,7 +22,7 @@ import { registerProcessMetrics } from '@quorate/node/observe/process-metrics.io
 import { storageSettings } from '@quorate/node/storage/folder/options'
 import { topicOptionText } from '@quorate/node/text/units'
 import { topicOptionList } from '@quorate/protocol/private'
-import { runnableCommands } from '../../../cli/test/runnable.ts'
+import { commandSections, commonOptions } from './cli-reference.ts'
 import { routeRows } from './http-reference.ts'
 import { jsonBodies, operationHeadings, operationRows } from './protocol-reference.ts'
 import { testingParts } from './testing-reference.ts'
@@ -35,6 +33,7 @@ export const repository: string = fileURLToPath(new URL('../../..', import.meta.
 export const pages: Readonly<Record<string, string>> = {
   options: 'config.md',
   'topic options': 'config.md',
+  'common options': 'cli.md',
   commands: 'cli.md',
   operations: 'protocol.md',
   'JSON bodies': 'protocol.md',
@@ -62,6 +61,8 @@ export function render(part: string): string {
       return optionsTable()
     case 'topic options':
       return topicOptionsTable()
+    case 'common options':
+      return commonOptions()
     case 'commands':
       return commandSections()
     case 'operations':
@@ -159,24 +160,6 @@ function topicOptionsTable(): string {
     return [...names, code(text(option.default)), range(), String(option.level), option.description]
   })
   return table(['Flag', 'Client', 'Field', 'Default', 'Range', 'Feature level', 'Meaning'], rows)
-}
-
-const runnable = runnableCommands(await createProgram({}))
-
-function commandSections(): string {
-  const sections = runnable.map((command) => {
-    let help = ''
-    command.configureOutput({
-      writeOut: (text) => {
-        help += text
-      },
-      getOutHelpWidth: () => 96,
-      getOutHasColors: () => false,
-    })
-    command.outputHelp()
-    return `## ${commandPath(command)}\n\n\`\`\`text\n${help.trimEnd()}\n\`\`\``
-  })
-  return sections.join('\n\n')
 }
 
 function nodeLimits(): string {

@@ -67,7 +67,8 @@ async function confirm(label: string): Promise<string> {
     .split(/^## /m)
     .find((section) => line.startsWith(`${section.split('\n', 1)[0]} `))
   expect(help, command).toBeDefined()
-  for (const [flag] of line.matchAll(/--[\w-]+/g)) expect(help, command).toContain(`${flag} `)
+  const flags = /--[\w-]+/g
+  for (const [flag] of line.matchAll(flags)) expect(help!.match(flags), command).toContain(flag)
   await button(label, dialog()).click()
   await dialog().waitFor({ state: 'detached' })
   return command
