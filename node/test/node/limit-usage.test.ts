@@ -151,7 +151,8 @@ test('the advice for each limit names only commands and flags that exist', () =>
   for (const [, command, flags] of advice.join().matchAll(/`(quorate(?: [a-z][a-z-]*)+)(.*?)`/g)) {
     const section = reference.split('\n## ').find((each) => each.startsWith(`${command}\n`))
     expect(section, command).toBeDefined()
-    for (const flag of flags!.match(/--[a-z-]+/g) ?? []) expect(section).toContain(`  ${flag}`)
+    const known = section!.match(/(?<=^ {2}(?:-[\w-]+, )*)--[a-z-]+/gm)
+    for (const flag of flags!.match(/--[a-z-]+/g) ?? []) expect(known).toContain(flag)
   }
 })
 
