@@ -29,7 +29,9 @@ import { testingParts } from './testing-reference.ts'
 
 export const repository: string = fileURLToPath(new URL('../../..', import.meta.url))
 
-/** Part → page below docs/reference. */
+const faultPlans = '../../cluster-tests/fault-plans.md'
+
+/** The page of each part, relative to docs/reference. */
 export const pages: Readonly<Record<string, string>> = {
   options: 'config.md',
   'topic options': 'config.md',
@@ -47,10 +49,10 @@ export const pages: Readonly<Record<string, string>> = {
   metrics: 'observability.md',
   verdicts: '../guides/backlogs.md',
   anomalies: 'testing.md',
-  'trace kinds': 'testing.md',
   ...Object.fromEntries(Object.keys(testingParts).map((part) => [part, 'testing.md'])),
-  faults: 'testing.md',
-  messages: 'testing.md',
+  faults: faultPlans,
+  messages: faultPlans,
+  'trace kinds': faultPlans,
 }
 
 export function render(part: string): string {

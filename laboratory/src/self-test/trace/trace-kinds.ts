@@ -1,4 +1,4 @@
-// The kinds of lines in a trace, as its third column names them. docs/reference/testing.md explains
+// The kinds of lines in a trace, as its third column names them. cluster-tests/fault-plans.md explains
 // how to read a trace. This file imports nothing, so that help texts can load it cheaply.
 
 export const traceKindTable = {
