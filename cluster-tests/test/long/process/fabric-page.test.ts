@@ -156,7 +156,7 @@ describe('the page on the fabric', needs('nats-server', 'openssl'), () => {
     const caFile = join(certificates, 'nats-ca.pem')
     const plainRights =
       'permissions: { publish: ["$Q.1.send.orders"], subscribe: ["_INBOX.shop.>"] }'
-    const configuration = `${page('NODE_PERMISSIONS =')}
+    const configuration = `${block('docs/reference/fabric.md', 'NODE_PERMISSIONS =')}
       ${tlsBlock(certificates)}
       accounts { OTHER: {
         users: [{ user: far, password: far }]
