@@ -94,7 +94,7 @@ export const heldLimitTable = {
     unit: 'count',
     error: 'QUORATE_IDEMPOTENCY_WINDOW_FULL',
     about:
-      'Idempotency keys that one partition remembers, or 1,000,000 below feature level 8. The keys ' +
+      'Idempotency keys that one partition remembers. The keys ' +
       "of all replicas on a node are also limited by the node's memory.",
   },
   receiptBytesMax: {

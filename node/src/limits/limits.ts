@@ -296,8 +296,7 @@ export const limitTable = {
     error: 'none',
     about:
       'Segment boundaries that a replica remembers. At 75% of this limit it forgets some, and ' +
-      'retention then deletes several segments at once, up to 1/8,192 of the log. Below feature ' +
-      'level 8 it forgets the oldest, and retention can stop.',
+      'retention then deletes several segments at once, up to 1/8,192 of the log.',
     replicated: true,
   },
   retentionClockSkewMsMax: {
