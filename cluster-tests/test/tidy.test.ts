@@ -241,6 +241,11 @@ describe('rules', () => {
       'docs/guarantees.md:7 error [promise] 4 stands where 3 is next',
     ],
     [
+      'promises in the order of their subjects, of which two have one number',
+      { 'docs/guarantees.md': '# G\n\n## Order first\n\n- **2. B.**\n- **1. A.**\n- **2. C.**\n' },
+      'docs/guarantees.md:7 error [promise] 2 stands where 3 is next',
+    ],
+    [
       'a code that is used and not in the table',
       addToNode('x.ts', "export const code = 'QUORATE_UNHEARD'"),
       'QUORATE_UNHEARD is neither',

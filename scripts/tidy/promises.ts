@@ -1,7 +1,7 @@
 // Checks that numbered promises in the pages are cited by tests. A promise is a list item that
-// begins in bold: `7. **What holds.**`. The test or history checker that verifies it says
-// `Guarantee 7.` (or `Guarantees 7, 9 and 12.`) in a comment or a title. A test of the long tier is not
-// enough, because CI does not run it.
+// begins in bold: `7. **What holds.**`, or `- **7. What holds.**` on a page that is ordered by subject.
+// The test or history checker that verifies it says `Guarantee 7.` (or `Guarantees 7, 9 and 12.`) in a
+// comment or a title. A test of the long tier is not enough, because CI does not run it.
 import { type Finding, finding } from './finding.ts'
 import { lineOf } from './mask.ts'
 import type { Repository, SourceFile } from './repository.ts'
@@ -37,9 +37,11 @@ function checkPage(
 ): Finding[] {
   const found: Finding[] = []
   const lines = document.lines.flatMap((text, index) => {
-    const number = /^(\d+)\. \*\*/.exec(text)?.[1]
-    return number === undefined ? [] : [{ number: Number(number), line: index + 1 }]
+    const number = /^(?:\d+(?=\. \*\*)|- \*\*\d+(?=\. ))/.exec(text)?.[0].replace('- **', '')
+    return number === undefined ? [] : [{ number: Number(number), line: index + 1, text }]
   })
+  // Markdown renumbers the items of a numbered list, so only bullets may stand in any order.
+  if (lines.every(({ text }) => text.startsWith('-'))) lines.sort((a, b) => a.number - b.number)
   for (const [index, { number, line }] of lines.entries()) {
     if (number === index + 1) continue
     found.push(finding('promise', path, `${number} stands where ${index + 1} is next`, line))
