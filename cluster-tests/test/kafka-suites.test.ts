@@ -35,7 +35,7 @@ test('a Go test has failed if it reported no result, or if its process failed af
 })
 
 test('each exception names a difference in the manual, and only tests that pass on Kafka', () => {
-  const manual = read('../../docs/guides/kafka.md')
+  const manual = read('../../docs/reference/kafka.md')
   for (const { difference, tests } of readExceptions()) {
     expect(manual).toContain(`**${difference}**`)
     for (const [suite, names] of Object.entries(tests))

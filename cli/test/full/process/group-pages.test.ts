@@ -221,11 +221,7 @@ test('the test of grants passes as its page shows it', async () => {
 
 // Guarantees 2, 38 and 40.
 test('the tests that the pages give as proof pass', async () => {
-  const { lines, run } = reader(
-    'docs/questions/no-loss.md',
-    'docs/questions/order.md',
-    'docs/guides/testing-handlers.md',
-  )
+  const { lines, run } = reader('docs/questions.md', 'docs/guides/testing-handlers.md')
   for (const name of ['groups/no-loss', 'groups/order', 'recipes/mailer']) {
     expect(await run(`node --test examples/${name}`)).toMatch(/ pass 1$/m)
   }
