@@ -31,26 +31,65 @@ export const search: DefaultTheme.LocalSearchOptions = {
       ...{ fields: ['title', 'titles', 'text', 'links'] },
       extractField: (section, field) => (field === 'links' ? linkTextsOf(section) : section[field]),
       // An error code or a metric is found both by its whole name and by each of its words.
+      // "Back up", "set up", "log in" and "time out" are the same as their nouns.
       tokenize: (text) => [
-        ...(text.match(/[\p{L}\p{N}]+/gu) ?? []),
+        ...(text.match(/(?:back up|set up|log in|times? out)\b|[\p{L}\p{N}]+/giu) ?? []),
         ...(text.match(/\b\w+_\w+/g) ?? []),
       ],
-      // A singular and its plural are the same term.
-      processTerm: (term) =>
-        term
-          .toLowerCase()
-          .replace(/(?<=\w{2})ies$/, 'y')
-          .replace(/(?<=\w{2}[^su])s$/, ''),
+      processTerm: (word) => {
+        const lowerCase = word.toLowerCase().replace(/s? /, '')
+        const stopWords =
+          /^(?:an?|the|i|my|we|our|you|your|it|its|this|that|there|how|what|why|which|when|where|do|does|is|are|be|can|should|will|to|of|in|on|for|from|with|by|and|or|if|use|using|get|see|happens?|being|only|per|all|as|at|me|have|want|make|sure|anything|quorate)$/
+        if (stopWords.test(lowerCase)) return null
+        // The forms of a word are the same term. "Consumer" and "consume" stay apart.
+        const stem = lowerCase
+          .replace(/(?<=\w{2})ie[sd]$/, 'y')
+          .replace(/(?<=\w{2}[^su])s$/, '')
+          .replace(/(?<=\w{3})(?:ing|ion|ed|e)$/, '')
+          .replace(/(?<=\w{2})([glnpt])\1$/, '$1')
+        // Readers know other brokers' words for the same things.
+        const synonyms = [
+          ['messag', 'record', 'job', 'task'],
+          ['topic', 'queu'],
+          ['send', 'sent', 'publish', 'produc'],
+          ['consumer', 'worker', 'subscriber'],
+          ['nod', 'broker', 'server'],
+          ['delet', 'remov'],
+          ['los', 'loss', 'lost'],
+          ['keep', 'kept'],
+          ['container', 'docker'],
+          ['tls', 'ssl'],
+          ['login', 'auth', 'authenticat'],
+          ['consum', 'subscrib'],
+          ['install', 'setup'],
+          ['larg', 'big'],
+          ['performanc', 'fast'],
+          ['right', 'permiss'],
+          ['duplicat', 'twic'],
+        ]
+        return synonyms.find((stems) => stems.includes(stem))?.[0] ?? stem
+      },
     },
     searchOptions: {
-      combineWith: 'AND',
-      boost: { title: 4, links: 3, text: 2, titles: 1 },
-      // Only longer words may have a typo, because "lag" must not find "log".
+      // In a query, an error code or a metric stays whole.
+      tokenize: (query) =>
+        query.match(/(?:back up|set up|log in|times? out)\b|[\p{L}\p{N}_]+/giu) ?? [],
+      // A question has words that its answer lacks. A section still ranks higher the more of them it has.
+      combineWith: 'OR',
+      boost: { title: 2, titles: 1.5, text: 1, links: 0.75 },
+      // Only the last word may be unfinished, and only longer words may have a typo, because "lag" must not find "log".
+      prefix: (_term, index, terms) => index === terms.length - 1,
       fuzzy: (term) => (term.length > 5 ? 1 : false),
+      weights: { prefix: 0.2, fuzzy: 0.2 },
       // Explanations for users come before the reference, and both before the pages for contributors.
-      boostDocument: (path: string) => {
-        if (path.startsWith('/docs/reference/')) return 0.6
-        return /^\/(?:#|examples\/|docs\/(?!design\/))/.test(path) ? 1 : 0.3
+      boostDocument: (path: string, _term, section) => {
+        // The upgrade page's notes on old versions stand below headings that begin with "From".
+        if (/^Upgrading,From /.test(String(section?.['titles']))) return 0.3
+        if (/^\/(?:examples\/|docs\/(?:#|reference\/|guarantees|how-it))/.test(path)) return 0.5
+        // These pages repeat common tasks for one platform or one occasion.
+        const special = /^\/docs\/\w+\/(?:python|kafka|kubernetes|fabric|first-steps|disasters)/
+        if (special.test(path)) return 0.7
+        return /^\/(?:#|docs\/(?!design\/))/.test(path) ? 1 : 0.2
       },
     },
   },

@@ -20,6 +20,8 @@ const firstResults = {
   fsync: 'docs/operating/storage.html',
   cron: 'docs/guides/schedules.html',
   restore: 'docs/operating/backups.html',
+  'How do I back up the cluster?': 'docs/operating/backups.html',
+  'publishing compressed messages': 'docs/guides/producing.html',
   'dead letter': 'docs/guides/retries.html',
 }
 
