@@ -60,7 +60,7 @@ export function deliveryKey(groupId: number, partition: number): string {
   return `${groupId}/${partition}`
 }
 
-/** Returns a topic's groups without the Kafka groups, which harness/kafka-run.ts checks. */
+/** Returns a topic's groups without the Kafka groups, which features/kafka-run.ts checks. */
 function nativeGroupsOf({ metadata }: BackupImage, topicId: number): GroupRecord[] {
   return [...metadata.groupsOfTopic(topicId)].filter(({ protocol }) => protocol !== 'kafka')
 }

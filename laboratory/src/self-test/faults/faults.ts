@@ -16,9 +16,9 @@ import {
   parseTarget,
   type TargetShard,
 } from '../../simulator/plan/target-grammar.ts'
-import { type CombinedTraffic, combinedStrikes } from '../workloads/combined-traffic.ts'
-import { type GroupTraffic, isGroupStrike } from '../workloads/group-traffic.ts'
-import type { SideTopic } from '../workloads/side-topic.ts'
+import { type CombinedTraffic, combinedStrikes } from '../features/combined-traffic.ts'
+import { type GroupTraffic, isGroupStrike } from '../features/group-traffic.ts'
+import type { SideTopic } from '../features/side-topic.ts'
 import type { Workload } from '../workloads/workload.ts'
 import { ClientStrikes, isClientStrike } from './client-strikes.ts'
 import { isFabricStrike, strikeFabric } from './fabric-strikes.ts'

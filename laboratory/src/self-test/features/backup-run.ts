@@ -6,7 +6,7 @@ import type { CommitHistory } from '../../simulator/checkers/commit-history.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { losses, type PlanBackup } from '../../simulator/plan/plan-backup.ts'
 import { imageOf } from '../checkers/backup-image.ts'
-import { BackupMachine } from '../workloads/backup-machine.ts'
+import { BackupMachine } from './backup-machine.ts'
 import { MajorityLoss } from './majority-loss.ts'
 import { type ContinuedTraffic, runRestored } from './restored-run.ts'
 

@@ -15,11 +15,11 @@ import {
   regions,
 } from '../../simulator/plan/plan-features.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
+import type { Workload } from '../workloads/workload.ts'
 import { CombinedEnding } from './combined-ending.ts'
 import { CombinedGroupPrograms } from './combined-group.ts'
 import { CombinedOperator, type SelectionVerb } from './combined-operator.ts'
 import { CombinedSender } from './combined-sender.ts'
-import type { Workload } from './workload.ts'
 
 const selectionVerbs = {
   'park-records': 'group-park',

@@ -12,10 +12,10 @@ import type { Plan } from '../../simulator/plan/plan.ts'
 import { tickWalFileBytes } from '../../simulator/plan/plan-timers.ts'
 import { type BackupImage, imageOf, recordsIn } from '../checkers/backup-image.ts'
 import { checkRestore, type ObservedRestore, unfinishedWork } from '../checkers/restore-rules.ts'
-import { BackupMachine } from '../workloads/backup-machine.ts'
-import type { CompactionTraffic } from '../workloads/compaction-traffic.ts'
-import { RestoredTraffic } from '../workloads/restored-traffic.ts'
+import { BackupMachine } from './backup-machine.ts'
+import type { CompactionTraffic } from './compaction-traffic.ts'
 import type { KafkaRun } from './kafka-run.ts'
+import { RestoredTraffic } from './restored-traffic.ts'
 
 /** The workloads of the old cluster that continue at the new one. */
 export interface ContinuedTraffic {

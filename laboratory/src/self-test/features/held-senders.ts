@@ -14,8 +14,8 @@ import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
 import type { PlanHeld } from '../../simulator/plan/plan-senders.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
+import type { Workload } from '../workloads/workload.ts'
 import { sideTopicName } from './side-topic.ts'
-import type { Workload } from './workload.ts'
 
 const recordsMax = 4
 const keys = 3

@@ -15,7 +15,7 @@ import type { EntryFacts } from '../../simulator/checkers/commit-history.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { dataFolder, type SimulatedNode } from '../../simulator/cluster/simulated-node.ts'
 import { losses } from '../../simulator/plan/plan-backup.ts'
-import type { BackupMachine } from '../workloads/backup-machine.ts'
+import type { BackupMachine } from './backup-machine.ts'
 
 /** The time after a power cut in which messages of the lost node may still arrive. */
 const inFlightMs = 1_000

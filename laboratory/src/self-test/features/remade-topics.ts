@@ -6,7 +6,7 @@ import type { ListReply, QuorateError, TopicSummary } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { checkRemade, type ReadOfName, type SentToName } from '../checkers/remade.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
-import { takeRecords } from './workload.ts'
+import { takeRecords } from '../workloads/workload.ts'
 
 const askAgainMs = 500
 const options = { deadlineMs: 10_000, repeatable: false }

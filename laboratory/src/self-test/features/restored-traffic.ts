@@ -19,7 +19,7 @@ import { growingTopicName } from '../../simulator/plan/plan-growth.ts'
 import type { BackupImage, PartitionImage } from '../checkers/backup-image.ts'
 import { deliveryKey, type Observed } from '../checkers/restore-rules.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
-import { takeRecords } from './workload.ts'
+import { takeRecords } from '../workloads/workload.ts'
 
 const newTopicName = 'after-restore'
 /** The time within which a healthy cluster must answer a call, however often it is retried. */

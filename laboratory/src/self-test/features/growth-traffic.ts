@@ -15,9 +15,9 @@ import {
 } from '../checkers/growth-rules.ts'
 import { exceededRate } from '../checkers/rate-bound.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
+import { takeRecords, type Workload } from '../workloads/workload.ts'
 import { timerTopicName } from './timer-senders.ts'
 import { timerPartitions } from './timer-traffic.ts'
-import { takeRecords, type Workload } from './workload.ts'
 
 type Producer = ReturnType<SimulatedClient['core']['producer']>
 

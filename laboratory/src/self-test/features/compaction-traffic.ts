@@ -11,9 +11,9 @@ import type { Plan } from '../../simulator/plan/plan.ts'
 import { compactedTopicName, type PlanCompaction } from '../../simulator/plan/plan-compaction.ts'
 import type { BackupImage } from '../checkers/backup-image.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
+import type { Workload } from '../workloads/workload.ts'
 import { TableClients } from './table-clients.ts'
 import { TableLoaders } from './table-loaders.ts'
-import type { Workload } from './workload.ts'
 
 const topic = compactedTopicName
 const callOptions = { deadlineMs: 5_000, repeatable: true }

@@ -12,6 +12,7 @@ import { valueMark } from '../../simulator/history/values.ts'
 import type { Plan, Step } from '../../simulator/plan/plan.ts'
 import { checkTimers, missingTimers } from '../checkers/timer-rules.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
+import type { Workload } from '../workloads/workload.ts'
 import {
   farDelayMs,
   type SenderCommons,
@@ -19,7 +20,6 @@ import {
   TimerSender,
   timerTopicName,
 } from './timer-senders.ts'
-import type { Workload } from './workload.ts'
 
 /** The simulated time at which the cluster starts. It is 7 s before an even minute, so that cron schedules tick. */
 export const timersStartMs: number = 120_000 - (simulatedEpochMs % 120_000) - 7_000

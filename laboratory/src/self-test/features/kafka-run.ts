@@ -19,9 +19,9 @@ import {
   lateMsMax,
 } from '../clients/kafka/client.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
-import { KafkaTraffic } from '../workloads/kafka-traffic.ts'
-import { KafkaTransactionTraffic } from '../workloads/kafka-transaction-traffic.ts'
 import type { TrackedSend, Workload } from '../workloads/workload.ts'
+import { KafkaTraffic } from './kafka-traffic.ts'
+import { KafkaTransactionTraffic } from './kafka-transaction-traffic.ts'
 
 interface Fetched {
   readonly client: string

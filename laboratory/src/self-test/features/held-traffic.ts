@@ -7,6 +7,7 @@ import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import type { PlanSettings } from '../../simulator/plan/plan.ts'
 import { type Debt, debtsOf } from '../checkers/held-bounds.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
+import type { Workload } from '../workloads/workload.ts'
 import {
   consumeAndSend,
   DelaySender,
@@ -15,7 +16,6 @@ import {
   sendTransaction,
 } from './held-senders.ts'
 import { SideTopic } from './side-topic.ts'
-import type { Workload } from './workload.ts'
 
 const tickMs = 100
 /** How long a call may take beyond its own timeout. */

@@ -7,8 +7,8 @@ import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import type { Struck } from '../../simulator/cluster/struck.ts'
 import type { Step } from '../../simulator/plan/plan.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
+import type { Workload } from '../workloads/workload.ts'
 import { GroupWork, PlainMember, SimulatedMember } from './group-members.ts'
-import type { Workload } from './workload.ts'
 
 const groupStrikes = [
   ...(['close-member', 'abort-member', 'pause-member'] as const),

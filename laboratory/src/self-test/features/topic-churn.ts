@@ -5,7 +5,7 @@
 import type { ListReply } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
-import type { Workload } from './workload.ts'
+import type { Workload } from '../workloads/workload.ts'
 
 const deadlineMs = 5_000
 /** Each topic listing records in the history whether this many of the most recent topic names exist. */

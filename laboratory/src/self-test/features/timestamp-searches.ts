@@ -4,7 +4,7 @@ import { decodeBatch, type OffsetsReply } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
 import { type AnsweredSearch, judgeSearch, type StampedRecord } from '../checkers/search-rules.ts'
-import type { Workload } from './workload.ts'
+import type { Workload } from '../workloads/workload.ts'
 
 const callOptions = { deadlineMs: 5_000, repeatable: true }
 /** The number of searches in each partition after the faults. */

@@ -21,7 +21,7 @@ import {
   passingValue,
 } from '../../simulator/plan/plan-consumers.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
-import type { Workload } from './workload.ts'
+import type { Workload } from '../workloads/workload.ts'
 
 export interface HandlerCall {
   readonly afterMs: number
