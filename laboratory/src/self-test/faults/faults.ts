@@ -16,17 +16,22 @@ import {
   parseTarget,
   type TargetShard,
 } from '../../simulator/plan/target-grammar.ts'
-import { type CombinedTraffic, combinedStrikes } from '../features/combined-traffic.ts'
-import { type GroupTraffic, isGroupStrike } from '../features/group-traffic.ts'
-import type { SideTopic } from '../features/side-topic.ts'
 import type { Workload } from '../workloads/workload.ts'
 import { ClientStrikes, isClientStrike } from './client-strikes.ts'
 import { isFabricStrike, strikeFabric } from './fabric-strikes.ts'
 import type { Bridge } from './healing.ts'
 import { isMachineStrike, MachineStrikes } from './machine-strikes.ts'
 import { isChange, type MembershipFaults } from './membership.ts'
-import { type NetworkStrike, NetworkStrikes } from './network-strikes.ts'
+import { isNetworkStrike, NetworkStrikes } from './network-strikes.ts'
 import { isStorageStrike, StorageStrikes } from './storage-strikes.ts'
+
+/** The hooks with which a feature carries out faults of its own, such as the pause of a group. */
+export interface FeatureFaults {
+  /** Applies the step to the named client, or to all. Returns undefined if the fault is not its own or changed nothing. */
+  strike?(step: Step, client: string | undefined): Struck | undefined
+  /** Ends the feature's faults. It is called again whenever absent nodes are started. */
+  healAll?(): void
+}
 
 interface Waiting {
   readonly step: Step
@@ -46,9 +51,7 @@ export class Faults {
   readonly #storage: StorageStrikes
   readonly #membership: MembershipFaults
   readonly #workload: Workload
-  readonly #groups: GroupTraffic
-  readonly #sideTopic: SideTopic | undefined
-  readonly #combined: CombinedTraffic | undefined
+  readonly #features: readonly FeatureFaults[]
   #waiting: Waiting[] = []
   readonly #struck: { readonly fault: FaultName; readonly struck: Struck }[] = []
   #healed = false
@@ -58,13 +61,9 @@ export class Faults {
     damages: Damages,
     membership: MembershipFaults,
     workload: Workload,
-    groups: GroupTraffic,
-    sideTopic?: SideTopic,
-    combined?: CombinedTraffic,
+    features: readonly FeatureFaults[],
   ) {
-    this.#combined = combined
-    this.#sideTopic = sideTopic
-    this.#groups = groups
+    this.#features = features
     this.#cluster = cluster
     this.#membership = membership
     this.#workload = workload
@@ -131,7 +130,7 @@ export class Faults {
     this.#waiting = []
     this.#network.healAll()
     this.#machines.healAll()
-    this.#groups.healAll()
+    for (const feature of this.#features) feature.healAll?.()
     this.#clients.healAll()
     this.#storage.healAll()
     const { network, nodes } = this.#cluster
@@ -191,16 +190,17 @@ export class Faults {
     const { fabric } = this.#cluster
     if (isFabricStrike(step)) return fabric && strikeFabric(fabric.nats, step, hit)
     if (isClientStrike(step)) return this.#clients.strike(step, client)
-    if (combinedStrikes.has(step.fault) || (this.#combined && isGroupStrike(step)))
-      return this.#combined?.strike(step, client)
-    if (isGroupStrike(step)) return this.#groups.strike(step, client)
-    if (step.fault === 'delete-topic') return this.#sideTopic?.delete()
     if (isMachineStrike(step)) return this.#machines.strike(step, nodes)
     const targets = nodes.map((name) => this.#cluster.node(name))
     if (isStorageStrike(step)) return this.#storage.strike(step, targets)
     if (isChange(step.fault)) {
       return this.#membership.change(step.fault, targets[0]!, Number(step.detail ?? 0))
     }
-    return this.#network.strike(step as Step & { fault: NetworkStrike }, hit)
+    if (isNetworkStrike(step)) return this.#network.strike(step, hit)
+    for (const feature of this.#features) {
+      const struck = feature.strike?.(step, client)
+      if (struck !== undefined) return struck
+    }
+    return undefined
   }
 }

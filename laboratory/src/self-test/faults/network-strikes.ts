@@ -10,25 +10,18 @@ import { episode, type FaultEpisode } from '../../simulator/devices/network-faul
 import type { FaultName } from '../../simulator/plan/fault-table.ts'
 import type { Step } from '../../simulator/plan/plan.ts'
 
-export type NetworkStrike = Extract<
-  FaultName,
-  | 'isolate'
-  | 'isolate-peers'
-  | 'mute'
-  | 'deafen'
-  | 'cut'
-  | 'cut-forward'
-  | 'split'
-  | 'isolate-majority'
-  | 'bridge'
-  | 'ring'
-  | 'clog'
-  | 'swizzle'
-  | 'slow-link'
-  | 'reset'
-  | 'delay'
-  | keyof typeof messageFaults
->
+const pathFaults = [
+  ...(['isolate', 'isolate-peers', 'isolate-majority', 'mute', 'deafen'] as const),
+  ...(['cut', 'cut-forward', 'split', 'bridge', 'ring'] as const),
+  ...(['clog', 'swizzle', 'slow-link', 'reset', 'delay'] as const),
+] satisfies FaultName[]
+
+type NetworkStrike = (typeof pathFaults)[number] | keyof typeof messageFaults
+
+export function isNetworkStrike(step: Step): step is Step & { readonly fault: NetworkStrike } {
+  const { fault } = step
+  return (pathFaults as readonly string[]).includes(fault) || Object.hasOwn(messageFaults, fault)
+}
 
 type Path = readonly [from: string, to: string]
 

@@ -9,6 +9,7 @@ import { backUpCluster, type OnlineBackupOptions } from '@quorate/backup/online/
 import { verifyBackup } from '@quorate/backup/replay/verify'
 import type { Disk } from '@quorate/node/storage/disk/disk'
 import { QuorateError } from '@quorate/protocol'
+import { BackupWitness } from '../../simulator/cluster/backup-witness.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { SimulatedDisk } from '../../simulator/devices/simulated-disk.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
@@ -50,7 +51,8 @@ export class BackupMachine {
 
   /** Starts a backup. None may be in progress. `done` gets undefined if it fails. */
   begin(limits: Limits, done: (backup: Backup | undefined) => void): void {
-    const { backups, alarms, simulation } = this.#cluster
+    const { alarms, simulation } = this.#cluster
+    const backups = this.#cluster.witness(BackupWitness)
     const { host, core } = this.client
     const started = backups.now()
     let cuts = 0

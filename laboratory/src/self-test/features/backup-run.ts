@@ -3,10 +3,16 @@
 import { simulatedEpochMs } from '@quorate/actors/testing'
 import type { Backup } from '@quorate/backup/files/reader'
 import type { CommitHistory } from '../../simulator/checkers/commit-history.ts'
+import { BackupWitness } from '../../simulator/cluster/backup-witness.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import type { Damages } from '../../simulator/cluster/damage.ts'
+import { TimerWitness } from '../../simulator/cluster/timer-witness.ts'
 import { losses, type PlanBackup } from '../../simulator/plan/plan-backup.ts'
 import { imageOf } from '../checkers/backup-image.ts'
 import { BackupMachine } from './backup-machine.ts'
+import { CompactionTraffic } from './compaction-traffic.ts'
+import type { Feature, FeatureContext, FeatureCounters, FeatureHooks } from './feature.ts'
+import { KafkaRun } from './kafka-run.ts'
 import { MajorityLoss } from './majority-loss.ts'
 import { type ContinuedTraffic, runRestored } from './restored-run.ts'
 
@@ -14,11 +20,16 @@ import { type ContinuedTraffic, runRestored } from './restored-run.ts'
 const powerCutMsMax = 100
 const levelWaitMs = 10_000
 
-export class SimulatedBackups {
+export const backupFeature: Feature = (context) =>
+  context.plan.backup && new SimulatedBackups(context, context.plan.backup)
+
+class SimulatedBackups implements FeatureHooks {
+  readonly witness: BackupWitness
   /** How often each notable thing has happened, such as an incremental backup or a torn transaction. */
-  readonly tally: Record<string, number> = {}
+  readonly #tally: Record<string, number> = {}
   readonly #cluster: SimulatedCluster
   readonly #plan: PlanBackup
+  readonly #damages: Damages
   readonly #machine: BackupMachine
   readonly #traffic: ContinuedTraffic
   #salvaged: Backup | undefined
@@ -27,11 +38,16 @@ export class SimulatedBackups {
   #begun = 0
 
   readonly #count = (what: string, times = 1): void => {
-    this.tally[what] = (this.tally[what] ?? 0) + times
+    this.#tally[what] = (this.#tally[what] ?? 0) + times
   }
 
-  constructor(cluster: SimulatedCluster, plan: PlanBackup, traffic: ContinuedTraffic) {
-    this.#traffic = traffic
+  constructor({ cluster, damages, earlier }: FeatureContext, plan: PlanBackup) {
+    this.witness = cluster.witness(BackupWitness)
+    this.#traffic = {
+      kafka: earlier.find((each) => each instanceof KafkaRun),
+      compaction: earlier.find((each) => each instanceof CompactionTraffic),
+    }
+    this.#damages = damages
     this.#cluster = cluster
     this.#plan = plan
     this.#machine = new BackupMachine(cluster, this.#count)
@@ -55,7 +71,8 @@ export class SimulatedBackups {
    * Takes a last backup, restores one backup, and returns the violations. The last backup may fail only if nodes stay
    * down, and is left out if the cluster has had more damage than it must survive.
    */
-  finish(isWhole: boolean): string[] {
+  conclude(): string[] {
+    const isWhole = this.#damages.beyond.length === 0
     const cluster = this.#cluster
     const machine = this.#machine
     const { random } = cluster.simulation
@@ -66,7 +83,7 @@ export class SimulatedBackups {
     })
     // A cluster that was formed at a low feature level rises by one level a second.
     if (isWhole && cluster.away.size === 0)
-      cluster.waitUntil(() => cluster.backups.hasLevel, levelWaitMs)
+      cluster.waitUntil(() => this.witness.hasLevel, levelWaitMs)
     const last = isWhole ? machine.take() : undefined
     if (last !== undefined) machine.verify(() => last.manifest.id)
     if (cluster.violated) return [...cluster.violations]
@@ -76,16 +93,31 @@ export class SimulatedBackups {
     return backup === undefined ? [] : this.#restore(backup)
   }
 
+  counters(): FeatureCounters {
+    return { backup: this.#tally }
+  }
+
   #restore(backup: Backup): string[] {
-    const { simulation, backups, timers } = this.#cluster
+    const { simulation } = this.#cluster
+    const timers = this.#cluster.witness(TimerWitness)
     const { restores, ageMs, nodes } = this.#plan
     const siblings: CommitHistory[] = []
     if (restores === 0) return []
-    backups.now()
-    const order = { before: imageOf(backup), old: backups.history, siblings, count: this.#count }
+    this.witness.now()
+    const order = {
+      before: imageOf(backup),
+      old: this.witness.history,
+      siblings,
+      count: this.#count,
+    }
     // A restore assumes that its clock is not behind any that the old cluster has used.
     const ends = backup.manifest.shards.map(({ end }) => end.appendTimeMs)
-    let timeMs = Math.max(timers.trueMs, backups.history.latestMs, backup.manifest.timeMs, ...ends)
+    let timeMs = Math.max(
+      timers.trueMs,
+      this.witness.history.latestMs,
+      backup.manifest.timeMs,
+      ...ends,
+    )
     timeMs += ageMs
     while (siblings.length < restores) {
       this.#cluster.trace('phase', { name: `backup ${backup.manifest.id} is restored` })
@@ -93,7 +125,7 @@ export class SimulatedBackups {
       simulation.note(`restored ${restored.simulation.hash}`)
       if (restored.violated) return restored.violations.map((text) => `after a restore, ${text}`)
       this.#count(siblings.length === 0 ? `restores onto ${nodes}` : 'second restores')
-      siblings.push(restored.backups.history)
+      siblings.push(restored.witness(BackupWitness).history)
       timeMs = simulatedEpochMs + Math.ceil(restored.simulation.nowMs)
     }
     return []

@@ -13,6 +13,7 @@ import {
 } from '@quorate/protocol'
 import type { EndAccount, PlannedGroup } from '../../simulator/checkers/end-account.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { CombinedWitness } from '../../simulator/cluster/combined-witness.ts'
 import {
   accepts,
   regions,
@@ -54,7 +55,7 @@ export class CombinedEnding {
     this.#operator = operator
     this.#sender = sender
     this.#areSendsSettled = areSendsSettled
-    this.#groups = cluster.combined.groups
+    this.#groups = cluster.witness(CombinedWitness).groups
   }
 
   /** Runs the checks in order, and returns the problems of the first one that fails. */
@@ -83,7 +84,8 @@ export class CombinedEnding {
   }
 
   #noteReached(): void {
-    const { combined, plan } = this.#cluster
+    const { plan } = this.#cluster
+    const combined = this.#cluster.witness(CombinedWitness)
     if (plan.combined!.upgradeAtMs > 0 && combined.allHave(groupSettingsLevel))
       combined.ledger.note('upgrades')
     for (const { members } of this.#groups) {
@@ -121,7 +123,7 @@ export class CombinedEnding {
   }
 
   readonly #unconverged = (group: PlannedGroup): string[] => {
-    const { combined } = this.#cluster
+    const combined = this.#cluster.witness(CombinedWitness)
     const { name, members } = group
     if (members.live.some(({ startedMs }) => startedMs === Infinity) || members.live.length === 0)
       return [`${name} has a member that cannot join`]
@@ -146,7 +148,7 @@ export class CombinedEnding {
    * settings that the group is allowed to end up with.
    */
   #versionAt({ name, members }: PlannedGroup, topic: string): Version | undefined {
-    const { metadata } = this.#cluster.combined
+    const { metadata } = this.#cluster.witness(CombinedWitness)
     const record = metadata.groupOf(name, metadata.topicByName(topic)!.id)
     return members.finalVersions().find((version) => {
       return record && sameSettings(record, settingsOfVersion(version, record.orderBy))
@@ -154,7 +156,7 @@ export class CombinedEnding {
   }
 
   #unfinished(): string[] {
-    const { sent, ledger, metadata } = this.#cluster.combined
+    const { sent, ledger, metadata } = this.#cluster.witness(CombinedWitness)
     const problems = this.#areSendsSettled() ? [] : ['sends do not settle']
     for (const [value, { outcome, isStored }] of sent) {
       if (outcome === 'acked' && !isStored)
@@ -178,7 +180,7 @@ export class CombinedEnding {
   readonly #miscounted = (group: PlannedGroup): string[] => {
     const described = this.#describe(group)
     if (described === undefined) return [`${group.name} cannot be described`]
-    const { combined } = this.#cluster
+    const combined = this.#cluster.witness(CombinedWitness)
     const letters = combined.logOf(letterTopicName(group.name), 0)?.deadLetters ?? []
     return described.flatMap(({ topic, partitions }) =>
       partitions.flatMap(({ partition, lag, parked, deadLetters, unhandled }) => {
@@ -221,7 +223,8 @@ export class CombinedEnding {
    * of its newest topic.
    */
   readonly #measureRate = (group: PlannedGroup): string[] => {
-    const { combined, plan } = this.#cluster
+    const { plan } = this.#cluster
+    const combined = this.#cluster.witness(CombinedWitness)
     const topic = this.#operator.topicsOf(group).at(-1)!
     const version = this.#versionAt(group, topic)
     // With `orderBy: 'partition'`, each record waits for the previous one's commit, so the rate may be out of reach.
@@ -281,7 +284,8 @@ export class CombinedEnding {
    * none yet. The accounts of replayed dead letters are included.
    */
   #accountsOf(group: PlannedGroup): Map<string, EndAccount | undefined> {
-    const { combined, plan } = this.#cluster
+    const { plan } = this.#cluster
+    const combined = this.#cluster.witness(CombinedWitness)
     const accounts = new Map<string, EndAccount | undefined>()
     for (const topic of this.#operator.topicsOf(group)) {
       const groupId = this.#idOf(group, topic) ?? 0
@@ -297,7 +301,7 @@ export class CombinedEnding {
   }
 
   #idOf({ name }: PlannedGroup, topic: string): number | undefined {
-    const { metadata } = this.#cluster.combined
+    const { metadata } = this.#cluster.witness(CombinedWitness)
     return metadata.groupOf(name, metadata.topicByName(topic)!.id)?.id
   }
 }

@@ -3,6 +3,7 @@
 // has ended, as a supervisor would. combined-traffic.ts controls the programs.
 import type { PlannedGroup } from '../../simulator/checkers/end-account.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { CombinedWitness } from '../../simulator/cluster/combined-witness.ts'
 import type { CombinedGroup, Version } from '../../simulator/plan/plan-features.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 import { CombinedMember, type MemberContext } from './combined-member.ts'
@@ -30,7 +31,7 @@ export class CombinedGroupPrograms implements MemberContext {
   constructor(cluster: SimulatedCluster, number: number, senderOf: MemberContext['senderOf']) {
     this.cluster = cluster
     this.plan = cluster.plan.combined!.groups[number]!
-    this.facts = cluster.combined.groups[number]!
+    this.facts = cluster.witness(CombinedWitness).groups[number]!
     this.senderOf = senderOf
   }
 

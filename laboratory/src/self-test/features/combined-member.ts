@@ -7,6 +7,7 @@ import { letterTopicName, type QuorateError, replayPartition } from '@quorate/pr
 import type { PlannedGroup } from '../../simulator/checkers/end-account.ts'
 import type { MemberIncarnation } from '../../simulator/checkers/member-history.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { CombinedWitness } from '../../simulator/cluster/combined-witness.ts'
 import {
   type CombinedGroup,
   jobTopics,
@@ -50,8 +51,8 @@ export class CombinedMember {
     this.incarnation = facts.members.join(
       version,
       nowMs,
-      cluster.combined.allHave(groupSettingsLevel),
-      cluster.combined.allHave(sizeLevel),
+      cluster.witness(CombinedWitness).allHave(groupSettingsLevel),
+      cluster.witness(CombinedWitness).allHave(sizeLevel),
     )
     this.#trace('joins', version)
     this.core = client.core.consumer(
@@ -86,7 +87,8 @@ export class CombinedMember {
   }
 
   #started(): void {
-    const { combined, simulation } = this.#context.cluster
+    const { simulation } = this.#context.cluster
+    const combined = this.#context.cluster.witness(CombinedWitness)
     let index: number | undefined
     const poll = (): void => {
       if (this.incarnation.leftMs < Infinity) return
@@ -135,7 +137,7 @@ export class CombinedMember {
       this.#pump()
       return
     }
-    cluster.combined.ledger.note(throws ? 'loops that threw' : 'loops that broke')
+    cluster.witness(CombinedWitness).ledger.note(throws ? 'loops that threw' : 'loops that broke')
     this.close(false)
     this.#gone()
   }
@@ -151,8 +153,8 @@ export class CombinedMember {
     if (!this.core.settle(lease, { kind: 'ack' })) return
     const log =
       lease.partition === replayPartition
-        ? cluster.combined.logOf(letterTopicName(facts.name), 0)
-        : cluster.combined.logOf(lease.topic, lease.partition)
+        ? cluster.witness(CombinedWitness).logOf(letterTopicName(facts.name), 0)
+        : cluster.witness(CombinedWitness).logOf(lease.topic, lease.partition)
     log?.accounts.get(lease.run.member.joined.groupId)?.at(lease.offset).ackedIn.add(lease.term)
   }
 
@@ -167,7 +169,7 @@ export class CombinedMember {
     if (delay === 0 || isCalm || !isJob || record.offset % relayEvery !== 0) return
     const { headers } = streamRecord(record, topic, partition, undefined)
     this.#context.senderOf(this.client).send(jobTopics[0], 'reminder', { headers, delay })
-    cluster.combined.ledger.note('headers passed on')
+    cluster.witness(CombinedWitness).ledger.note('headers passed on')
   }
 
   #happens(what: string, perMille: number): boolean {

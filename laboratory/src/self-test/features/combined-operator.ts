@@ -13,6 +13,7 @@ import {
 } from '@quorate/protocol'
 import type { PlannedGroup } from '../../simulator/checkers/end-account.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { CombinedWitness } from '../../simulator/cluster/combined-witness.ts'
 import { forwardTopicOf, jobTopics, unimportantTopic } from '../../simulator/plan/plan-features.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 
@@ -80,7 +81,7 @@ export class CombinedOperator {
     const timeMs = Math.floor(simulatedEpochMs + nowMs) - Number(backMs)
     const targets = backMs === undefined ? ['earliest', 'latest'] : [{ timeMs }]
     const to = targets[random.integer('reset-group', targets.length)]
-    if (!this.#cluster.combined.allHave(sizeLevel)) group.resetsMayDiscard = true
+    if (!this.#cluster.witness(CombinedWitness).allHave(sizeLevel)) group.resetsMayDiscard = true
     const all = this.topicsOf(group).map((topic) =>
       this.command('group-reset', group, topic, { to }),
     )

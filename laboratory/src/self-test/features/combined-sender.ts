@@ -6,6 +6,7 @@ import { EncodedRecord, type ProducerCore } from '@quorate/client/testing'
 import type { QuorateError } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import type { CombinedSend } from '../../simulator/cluster/combined-witness.ts'
+import { CombinedWitness } from '../../simulator/cluster/combined-witness.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 
 export class CombinedSender {
@@ -27,7 +28,7 @@ export class CombinedSender {
 
   /** Sends a record whose value is `kind` followed by a number that is unique in the run. */
   send(name: string, kind: string, options: SendOptions & { readonly delay?: number }): void {
-    const { sent: all, ledger } = this.#cluster.combined
+    const { sent: all, ledger } = this.#cluster.witness(CombinedWitness)
     const value = `${kind}-${all.size}`
     const sent: CombinedSend = {
       hasTtl: options.ttl !== undefined,

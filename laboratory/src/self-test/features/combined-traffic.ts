@@ -3,9 +3,11 @@
 // combined-ending.ts checks the rest after the faults. A combined plan is a fault plan whose `combined` field
 // is set.
 import { eventClass } from '@quorate/actors/testing'
+import type { NodeOptions } from '@quorate/node/config/node-environment'
 import { backlogLevel } from '@quorate/node/limits/level'
 import { apiSubject, type Selector } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { CombinedWitness } from '../../simulator/cluster/combined-witness.ts'
 import { nothingToUndo, type Struck } from '../../simulator/cluster/struck.ts'
 import type { Step } from '../../simulator/plan/plan.ts'
 import {
@@ -20,6 +22,7 @@ import { CombinedEnding } from './combined-ending.ts'
 import { CombinedGroupPrograms } from './combined-group.ts'
 import { CombinedOperator, type SelectionVerb } from './combined-operator.ts'
 import { CombinedSender } from './combined-sender.ts'
+import type { Feature, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
 
 const selectionVerbs = {
   'park-records': 'group-park',
@@ -30,17 +33,16 @@ const selectionVerbs = {
 
 const selectors: readonly Selector[] = [{}, {}, { keys: ['k0'] }, { headers: { region: 'eu' } }]
 
-/** The steps that have an effect only in combined plans. */
-export const combinedStrikes: ReadonlySet<string> = new Set([
-  ...Object.keys(selectionVerbs),
-  ...['deploy', 'add-member', 'add-topic', 'remove-group', 'degrade'],
-])
-
 const formMs = 60_000
 /** How long the operator waits for a group's members to close before removing the group. */
 const closingMs = 1_200
 
-export class CombinedTraffic {
+export const combinedFeature: Feature = ({ plan, cluster, workload }) =>
+  plan.combined && new CombinedTraffic(cluster, workload)
+
+class CombinedTraffic implements FeatureHooks {
+  readonly witness: CombinedWitness
+  readonly finish: Phase = ['groups do not settle after healing', () => this.#finish()]
   readonly #cluster: SimulatedCluster
   readonly #clients: readonly SimulatedClient[]
   readonly #operator: CombinedOperator
@@ -48,13 +50,17 @@ export class CombinedTraffic {
   /** The sender in the current process of each client. */
   readonly #senders = new Map<SimulatedClient, CombinedSender>()
   #topicsAsked = firstTopics
+  /** Nodes that start before this time are limited to feature level 5, as if they ran an older version. */
+  #upgradeMs: number
   #isCalm = false
 
   constructor(cluster: SimulatedCluster, workload: Workload) {
+    this.witness = cluster.witness(CombinedWitness)
     this.#cluster = cluster
+    this.#upgradeMs = cluster.plan.combined?.upgradeAtMs ? Infinity : 0
     this.#clients = workload.clients
     this.#operator = new CombinedOperator(cluster, workload.reader)
-    this.#groups = cluster.combined.groups.map((_, number) => {
+    this.#groups = this.witness.groups.map((_, number) => {
       return new CombinedGroupPrograms(cluster, number, (client) => this.#senders.get(client)!)
     })
     workload.restartListeners.push((client) => this.#startIn(client))
@@ -63,9 +69,13 @@ export class CombinedTraffic {
     }
   }
 
-  createTopics(): boolean {
+  nodeOptions(): Partial<NodeOptions> {
+    return this.#cluster.simulation.nowMs < this.#upgradeMs ? { levelMax: backlogLevel } : {}
+  }
+
+  prepare(): boolean {
     const cluster = this.#cluster
-    if (!cluster.waitUntil(() => cluster.combined.allHave(backlogLevel), formMs)) return false
+    if (!cluster.waitUntil(() => this.witness.allHave(backlogLevel), formMs)) return false
     for (const name of jobTopics.slice(0, firstTopics)) this.#operator.createJobTopic(name)
     if (cluster.plan.steps.some(({ fault }) => fault === 'forward-records')) {
       for (const { facts } of this.#groups)
@@ -75,8 +85,8 @@ export class CombinedTraffic {
   }
 
   start(): void {
-    const { combined, simulation, plan } = this.#cluster
-    combined.upgradeMs = simulation.nowMs + plan.combined!.upgradeAtMs
+    const { simulation, plan } = this.#cluster
+    this.#upgradeMs = simulation.nowMs + plan.combined!.upgradeAtMs
     for (const [number, client] of this.#clients.entries()) {
       this.#startIn(client)
       for (const group of this.#groups) group.add(client, number * group.plan.disagree)
@@ -89,8 +99,12 @@ export class CombinedTraffic {
     for (const group of this.#groups) group.healAll()
   }
 
+  counters(): FeatureCounters {
+    return { combined: this.witness.ledger.tally }
+  }
+
   /** Runs the final checks of the plan, and returns the problems that they find. */
-  finish(): readonly string[] {
+  #finish(): readonly string[] {
     const sender = this.#senders.get(this.#clients[0]!)!
     const isIdle = () => [...this.#senders.values()].every(({ pending }) => pending === 0)
     return new CombinedEnding(this.#cluster, this.#operator, sender, isIdle).check()

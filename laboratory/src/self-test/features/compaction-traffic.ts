@@ -7,11 +7,13 @@ import type { TopicSummary } from '@quorate/protocol'
 import { topicOptions } from '@quorate/protocol/private'
 import { TableLedger, type TableRules, tableStepOf } from '../../simulator/checkers/table-ledger.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { CompactionWitness } from '../../simulator/cluster/compaction-witness.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
 import { compactedTopicName, type PlanCompaction } from '../../simulator/plan/plan-compaction.ts'
 import type { BackupImage } from '../checkers/backup-image.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
 import type { Workload } from '../workloads/workload.ts'
+import type { Feature, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
 import { TableClients } from './table-clients.ts'
 import { TableLoaders } from './table-loaders.ts'
 
@@ -28,9 +30,14 @@ const restoredSends = 10
 const clockSlackMs = 100
 const countedEvents = new Set(['snapshot.installed', 'storage.repaired', 'raft.leader-elected'])
 
-export class CompactionTraffic {
+export const compactionFeature: Feature = ({ plan, cluster, workload }) =>
+  plan.compaction && new CompactionTraffic(cluster, plan.compaction, workload)
+
+export class CompactionTraffic implements FeatureHooks {
+  readonly witness: CompactionWitness
+  readonly finish: Phase = ['the compacted topic', () => this.#finish()]
   /** Counts the passes, the removed records, the reads, and the recoveries of replicas. */
-  readonly tally: Record<string, number> = {}
+  readonly #tally: Record<string, number> = {}
   readonly #cluster: SimulatedCluster
   readonly #plan: PlanCompaction
   readonly #workload: Workload
@@ -44,10 +51,11 @@ export class CompactionTraffic {
   #openAlterations = 0
 
   readonly #count = (what: string): void => {
-    this.tally[what] = (this.tally[what] ?? 0) + 1
+    this.#tally[what] = (this.#tally[what] ?? 0) + 1
   }
 
   constructor(cluster: SimulatedCluster, plan: PlanCompaction, workload: Workload) {
+    this.witness = cluster.witness(CompactionWitness)
     this.#cluster = cluster
     this.#plan = plan
     this.#workload = workload
@@ -56,15 +64,15 @@ export class CompactionTraffic {
     this.#clients = new TableClients(cluster, this.#ledger, workload.reader, this.#count)
     if (plan.newGroups === 1 && cluster.plan.groups === undefined)
       this.#loaders = new TableLoaders(cluster, this.#ledger, workload.reader, this.#count)
-    cluster.compaction.ledger = this.#ledger
-    cluster.compaction.onEvent = (event) => {
+    this.witness.ledger = this.#ledger
+    this.witness.onEvent = (event) => {
       if (this.#ledger.end > 0 && countedEvents.has(event)) this.#count(event)
     }
   }
 
   /** Creates the topic, and starts its group. Returns false if that fails. */
   prepare(): boolean {
-    const { plan, compaction } = this.#cluster
+    const { plan } = this.#cluster
     const { reader } = this.#workload
     const { deleteRetentionMs, segmentMs, lagMs, retentionMs } = this.#plan
     const body = {
@@ -76,11 +84,11 @@ export class CompactionTraffic {
       reader.call('create', topic, body, callOptions, () => {
         reader.call<TopicSummary>('describe', topic, undefined, callOptions, (found) => {
           if (found === undefined) reader.host.setTimer(create, askAgainMs)
-          else compaction.topicId = topicIndexOf(found.topicId)
+          else this.witness.topicId = topicIndexOf(found.topicId)
         })
       })
     create()
-    if (!this.#cluster.waitUntil(() => compaction.topicId !== undefined, stepMs)) return false
+    if (!this.#cluster.waitUntil(() => this.witness.topicId !== undefined, stepMs)) return false
     if (!this.#hasGroup) return true
     let hasJoined = false
     this.#clients.consume(() => {
@@ -119,8 +127,12 @@ export class CompactionTraffic {
       this.#count('plans with passes under faults')
   }
 
+  counters(): FeatureCounters {
+    return { compaction: this.#tally }
+  }
+
   /** Checks that the healed cluster compacts what is due and serves exactly the table. It reports to `alarms`. */
-  finish(): boolean {
+  #finish(): boolean {
     const [cluster, ledger, clients] = [this.#cluster, this.#ledger, this.#clients]
     const { segmentMs, retentionMs } = this.#plan
     const isIdle = (): boolean => this.#runningReaders + this.#openAlterations === 0
@@ -148,7 +160,7 @@ export class CompactionTraffic {
     if (this.#loaders !== undefined) loadOnce(cluster, this.#loaders)
     clients.close()
     // Stop checking entries, because the later checks of an operator's mistake make the log diverge on purpose.
-    if (cluster.plan.mistake !== undefined) cluster.compaction.ledger = undefined
+    if (cluster.plan.mistake !== undefined) this.witness.ledger = undefined
     return !cluster.violated
   }
 
@@ -157,7 +169,7 @@ export class CompactionTraffic {
    * writes enough for a pass, and reads it again.
    */
   restoreInto(cluster: SimulatedCluster, { backup, partitions }: BackupImage): () => void {
-    const { topicId } = this.#cluster.compaction
+    const { topicId } = this.witness
     const image =
       topicId === undefined ? undefined : partitions.get(shardKey({ topicId, partition: 0 }))
     if (image === undefined) return () => {}
@@ -169,7 +181,7 @@ export class CompactionTraffic {
     // A salvaged log may end with entries that the old cluster has never committed.
     replayPartition(backup, image, { entry: (entry) => ledger.apply(tableStepOf(entry)) })
     if (ledger.end > 0) this.#count('restores with survivors')
-    Object.assign(cluster.compaction, { topicId, ledger })
+    Object.assign(cluster.witness(CompactionWitness), { topicId, ledger })
     return () => {
       const machine = new SimulatedClient('table', cluster)
       const clients = new TableClients(cluster, ledger, machine, () => {})

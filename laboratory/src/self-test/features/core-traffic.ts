@@ -8,6 +8,7 @@ import type { ByteLink, ByteNetwork } from '@quorate/client/testing'
 import { chunksOf, joinChunks, NatsParser, natsWriter } from '@quorate/protocol'
 import type { SecretLogin } from '@quorate/protocol/private'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import type { Feature, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
 
 const publishEveryMs = 250
 /** Limits how many messages one client publishes in a long run. */
@@ -15,6 +16,8 @@ const publishedMax = 100
 const connectAgainMs = 200
 /** The time within which a message must reach all subscribers when there are no faults. */
 const arrivesMs = 1_000
+/** How long the final check keeps trying. */
+const finishMs = 30_000
 const subject = 'chat.room'
 const queue = 'workers'
 const plainId = '1'
@@ -139,10 +142,12 @@ class ChatClient {
   }
 }
 
-export class CoreTraffic {
-  readonly violations: string[] = []
+export const coreMessagingFeature: Feature = ({ cluster }) => new CoreTraffic(cluster)
+
+class CoreTraffic implements FeatureHooks {
+  readonly finish: Phase = ['core messages are lost after healing', () => this.#everythingArrives()]
   /** How many messages were delivered to plain subscriptions. */
-  delivered = 0
+  #delivered = 0
   readonly #cluster: SimulatedCluster
   readonly #clients: ChatClient[] = []
   /** The messages that a member of the queue group has received. */
@@ -180,18 +185,19 @@ export class CoreTraffic {
     this.#running = false
   }
 
-  /**
-   * Checks that a message from each client reaches every subscriber and one member of the queue
-   * group. It retries for up to `forMs`. Call it only after the faults are over.
-   */
-  everythingArrives(forMs: number): boolean {
+  counters(): FeatureCounters {
+    return { coreDelivered: this.#delivered }
+  }
+
+  /** Checks that a message from each client reaches every subscriber and one member of the queue group. */
+  #everythingArrives(): boolean {
     const { simulation } = this.#cluster
     const joined = this.#addClients().filter(({ node }) => !this.#cluster.away.has(node))
     for (const client of joined) client.connect()
     if (joined.length > 0)
       this.#cluster.waitUntil(() => joined.every(({ connected }) => connected), arrivesMs)
-    const untilMs = simulation.nowMs + forMs
-    while (simulation.nowMs < untilMs && !this.#cluster.violated && this.violations.length === 0) {
+    const untilMs = simulation.nowMs + finishMs
+    while (simulation.nowMs < untilMs && !this.#cluster.violated) {
       const present = this.#clients.filter(
         ({ node, connected }) => connected && !this.#cluster.away.has(node),
       )
@@ -207,7 +213,7 @@ export class CoreTraffic {
   #heard(client: ChatClient, id: string, note: Note): void {
     const text = `${note.from} ${note.number}`
     if (id === plainId) {
-      this.delivered += 1
+      this.#delivered += 1
       if (!client.follows(note)) this.#violated(`${client.node} got ${text} twice or too late`)
     } else {
       if (this.#worked.has(text)) this.#violated(`two members of a queue group got ${text}`)
@@ -221,6 +227,6 @@ export class CoreTraffic {
   }
 
   #violated(what: string): void {
-    this.violations.push(`core messaging: ${what}`)
+    this.#cluster.alarms.push(`core messaging: ${what}`)
   }
 }

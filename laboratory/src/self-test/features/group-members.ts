@@ -12,6 +12,7 @@ import { apiSubject, headerNames, nextHeaders } from '@quorate/protocol'
 import type { HandlerEnd, TrackedLease } from '../../simulator/checkers/group-account.ts'
 import type { ConsumerHandlers } from '../../simulator/checkers/group-rules.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { GroupWitness } from '../../simulator/cluster/group-witness.ts'
 import { plainLeaseName, plainWords } from '../../simulator/cluster/lease-watch.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
 import {
@@ -47,7 +48,9 @@ export class GroupWork {
 
   /** The group's id, or undefined until the group is registered. */
   get groupId(): number | undefined {
-    return [...this.#cluster.groups.ledger.rules].find(([, { name }]) => name === this.name)?.[0]
+    return [...this.#cluster.witness(GroupWitness).ledger.rules].find(
+      ([, { name }]) => name === this.name,
+    )?.[0]
   }
 
   draw(): HandlerCall {
@@ -174,7 +177,7 @@ export class SimulatedMember {
     for (let call = consumer.core.start(); call !== undefined; call = consumer.core.start()) {
       const leases = call.leases.map((taken) => this.#leaseOf(taken))
       for (const lease of leases) this.#note('started', lease)
-      this.#cluster.groups.ledger.started(leases, consumer)
+      this.#cluster.witness(GroupWitness).ledger.started(leases, consumer)
       this.#handle(consumer, call)
     }
   }
@@ -206,12 +209,12 @@ export class SimulatedMember {
 
   #finished(lease: TrackedLease, consumer: Consumer, how: HandlerEnd): void {
     this.#note(how, lease)
-    this.#cluster.groups.ledger.finished(lease, consumer, how)
+    this.#cluster.witness(GroupWitness).ledger.finished(lease, consumer, how)
   }
 
   #leaseOf({ partition, term, token, offset }: Call['leases'][number]): TrackedLease {
     const name = { groupId: this.#work.groupId!, partition, term, token, offset }
-    const lease = this.#cluster.groups.ledger.leaseOf(name)
+    const lease = this.#cluster.witness(GroupWitness).ledger.leaseOf(name)
     if (lease === undefined) throw new Error(`no leader has sent ${JSON.stringify(name)}`)
     return lease
   }
@@ -291,7 +294,7 @@ export class PlainMember {
   }
 
   #handle(headers: Readonly<Record<string, string>>): void {
-    const { ledger } = this.#cluster.groups
+    const { ledger } = this.#cluster.witness(GroupWitness)
     const lease = ledger.leaseOf(plainLeaseName(headers))!
     const handlers = { running: new Set([lease]), terms: new Map() }
     const { afterMs, kind } = this.#work.draw()

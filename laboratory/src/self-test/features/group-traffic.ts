@@ -4,21 +4,20 @@
 // plan without groups has no consumers.
 import { apiSubject, type DeadLettersTaken, type Verb } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { GroupWitness } from '../../simulator/cluster/group-witness.ts'
 import type { Struck } from '../../simulator/cluster/struck.ts'
 import type { Step } from '../../simulator/plan/plan.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
 import type { Workload } from '../workloads/workload.ts'
+import type {
+  Feature,
+  FeatureContext,
+  FeatureCounters,
+  FeatureHooks,
+  Phase,
+  RunStep,
+} from './feature.ts'
 import { GroupWork, PlainMember, SimulatedMember } from './group-members.ts'
-
-const groupStrikes = [
-  ...(['close-member', 'abort-member', 'pause-member'] as const),
-  ...(['pause-group', 'reset-group', 'replay-letters', 'alter-topic'] as const),
-]
-export type GroupStrike = (typeof groupStrikes)[number]
-
-export function isGroupStrike(step: Step): step is Step & { readonly fault: GroupStrike } {
-  return (groupStrikes as readonly string[]).includes(step.fault)
-}
 
 /**
  * How long the groups may make no progress before they count as stuck. It exceeds the sum of a session
@@ -30,25 +29,38 @@ const callOptions = { deadlineMs: 5_000, repeatable: false }
 const smallSegments = { segmentBytes: 16 * 1024, segmentMs: 1_000 }
 const dayMs = 86_400_000
 
-export class GroupTraffic {
+/** A fault plan without groups can still alter its topic. In a combined plan, combined-traffic.ts runs the groups. */
+export const groupFeature: Feature = (context) =>
+  context.plan.combined ? undefined : new GroupTraffic(context)
+
+class GroupTraffic implements FeatureHooks {
+  readonly witness: GroupWitness | undefined
+  readonly finish: Phase = ['groups do not settle after healing', () => this.#finish()]
   readonly #cluster: SimulatedCluster
   readonly #workload: Workload
+  readonly #finishUpgrade: () => boolean
   readonly #works: readonly GroupWork[]
   readonly #members: readonly SimulatedMember[]
   #wasPaused = false
 
-  constructor(cluster: SimulatedCluster, workload: Workload) {
+  constructor({ cluster, workload, finishUpgrade }: FeatureContext) {
     const { groups = [], unsettled } = cluster.plan
     this.#cluster = cluster
     this.#workload = workload
+    this.#finishUpgrade = finishUpgrade
+    this.witness = cluster.plan.groups && cluster.witness(GroupWitness)
     this.#works = groups.map((group, number) => new GroupWork(cluster, group, number))
     this.#members = this.#works.flatMap((work) =>
       workload.clients.map((client) => new SimulatedMember(cluster, workload, client, work)),
     )
-    cluster.groups.ledger.mayExpire = unsettled === 'expire'
+    cluster.witness(GroupWitness).ledger.mayExpire = unsettled === 'expire'
     workload.restartListeners.push(({ name }) => {
       for (const member of this.#membersAt(name)) member.startAgain()
     })
+  }
+
+  isReadyFor(step: RunStep): boolean {
+    return step !== 'traffic' || this.witness?.haveLevel !== false
   }
 
   start(): void {
@@ -61,10 +73,7 @@ export class GroupTraffic {
   }
 
   /** Applies the step to the named client, or to all. Returns undefined if nothing changed. */
-  strike(
-    { fault, detail }: Step & { readonly fault: GroupStrike },
-    client?: string,
-  ): Struck | undefined {
+  strike({ fault, detail }: Step, client: string | undefined): Struck | undefined {
     if (fault === 'alter-topic') return this.#alter()
     if (this.#works.length === 0) return undefined
     if (fault === 'reset-group') return this.#reset(detail)
@@ -73,6 +82,7 @@ export class GroupTraffic {
       this.#wasPaused = true
       return { met: this.#askOfAll('group-pause'), undo: () => this.#askOfAll('group-resume') }
     }
+    if (!['close-member', 'abort-member', 'pause-member'].includes(fault)) return undefined
     const members = this.#membersAt(client)
     for (const member of members) {
       if (fault === 'pause-member') member.pause()
@@ -89,14 +99,28 @@ export class GroupTraffic {
     for (const member of this.#members) member.join()
   }
 
+  counters(): FeatureCounters {
+    return this.witness ? { groups: this.witness.ledger.counts } : {}
+  }
+
+  #finish(): readonly string[] {
+    const { witness } = this
+    if (witness === undefined) return []
+    const open = this.#settleAll(witness)
+    if (open.length === 0 || this.#cluster.violated) return open
+    // The groups may have processed all records, while the feature level is too low for a dead-letter queue.
+    const needsUpgrade = !witness.canMoveDeadLetters && witness.ledger.unsettled().length === 0
+    return needsUpgrade && this.#finishUpgrade() ? this.#settleAll(witness) : open
+  }
+
   /** Waits for as long as the groups make progress, and returns what remains unsettled. */
-  settleAll(): readonly string[] {
-    const { groups, simulation } = this.#cluster
+  #settleAll({ ledger }: GroupWitness): readonly string[] {
+    const { simulation } = this.#cluster
     let last = { text: '', sinceMs: 0 }
     while (!this.#cluster.violated) {
       const unknown = this.#works.filter(({ groupId }) => groupId === undefined)
-      const open = groups.ledger.unsettled()
-      if (open.length === 0) open.push(...groups.ledger.unfinishedLetters())
+      const open = ledger.unsettled()
+      if (open.length === 0) open.push(...ledger.unfinishedLetters())
       open.push(...unknown.map(({ name }) => `${name} is never registered`))
       if (open.join() !== last.text) last = { text: open.join(), sinceMs: simulation.nowMs }
       if (open.length === 0 || simulation.nowMs - last.sinceMs > stuckMs) return open
@@ -140,7 +164,7 @@ export class GroupTraffic {
     const { segmentBytes, segmentMs = dayMs } = settings
     const subject = apiSubject('alter', topicName)
     const other = unsettled === 'keep' ? 'expire' : 'keep'
-    this.#cluster.groups.ledger.mayExpire = true
+    this.#cluster.witness(GroupWitness).ledger.mayExpire = true
     return {
       met: this.#ask(subject, { ...smallSegments, unsettled: other }),
       undo: () => this.#ask(subject, { segmentBytes, segmentMs, unsettled }),

@@ -4,7 +4,7 @@
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { partitionForKey, type QuorateError, type TopicSummary } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
-import { grownValuePrefix } from '../../simulator/cluster/growth-witness.ts'
+import { GrowthWitness, grownValuePrefix } from '../../simulator/cluster/growth-witness.ts'
 import type { PolledRecord } from '../../simulator/history/event.ts'
 import { growingTopicName, type PlanGrowth } from '../../simulator/plan/plan-growth.ts'
 import {
@@ -16,6 +16,7 @@ import {
 import { exceededRate } from '../checkers/rate-bound.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 import { takeRecords, type Workload } from '../workloads/workload.ts'
+import type { Feature, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
 import { timerTopicName } from './timer-senders.ts'
 import { timerPartitions } from './timer-traffic.ts'
 
@@ -33,9 +34,14 @@ const transactionMs = 3_000
 const unexpected = /_INTERNAL|_INVALID|_CORRUPT|_UNKNOWN_TOPIC|_UNSUPPORTED/
 const encoder = new TextEncoder()
 
-export class GrowthTraffic {
+export const growthFeature: Feature = ({ plan, cluster, workload }) =>
+  plan.growth && new GrowthTraffic(cluster, plan.growth, workload)
+
+class GrowthTraffic implements FeatureHooks {
+  readonly witness: GrowthWitness
+  readonly finish: Phase = ['the growing topic', () => this.#finish()]
   /** Counts the additions, the records in added partitions, and the outcomes of sends. */
-  readonly tally: Record<string, number> = {}
+  readonly #tally: Record<string, number> = {}
   readonly #cluster: SimulatedCluster
   readonly #plan: PlanGrowth
   readonly #workload: Workload
@@ -52,6 +58,7 @@ export class GrowthTraffic {
   #values = 0
 
   constructor(cluster: SimulatedCluster, plan: PlanGrowth, workload: Workload) {
+    this.witness = cluster.witness(GrowthWitness)
     this.#cluster = cluster
     this.#plan = plan
     this.#workload = workload
@@ -60,7 +67,7 @@ export class GrowthTraffic {
 
   /** Creates the topic, and starts its stream and its group. Returns false if that fails. */
   prepare(): boolean {
-    const { plan, growth } = this.#cluster
+    const { plan } = this.#cluster
     const { reader } = this.#workload
     const { segmentBytes } = plan.settings
     const body = {
@@ -73,11 +80,11 @@ export class GrowthTraffic {
       reader.call('create', topic, body, callOptions, () => {
         reader.call<TopicSummary>('describe', topic, undefined, callOptions, (found) => {
           if (found === undefined) reader.host.setTimer(create, askAgainMs)
-          else growth.topicId = topicIndexOf(found.topicId)
+          else this.witness.topicId = topicIndexOf(found.topicId)
         })
       })
     create()
-    if (!this.#cluster.waitUntil(() => growth.topicId !== undefined, stepMs)) return false
+    if (!this.#cluster.waitUntil(() => this.witness.topicId !== undefined, stepMs)) return false
     this.#stream()
     if (this.#hasGroup) this.#consume()
     return this.#cluster.waitUntil(
@@ -101,10 +108,14 @@ export class GrowthTraffic {
     this.#isCalm = true
   }
 
+  counters(): FeatureCounters {
+    return { growth: this.#tally }
+  }
+
   /** Completes the growth in the healed cluster, sends to every partition, and returns the violations. */
-  finish(): string[] {
+  #finish(): string[] {
     const { partitions, additions } = this.#plan
-    const { records } = this.#cluster.growth
+    const { records } = this.witness
     const wait = (condition: () => boolean): boolean => this.#cluster.waitUntil(condition, stepMs)
     if (!wait(this.#growAll(additions, () => false))) return ['partitions cannot be added']
     const producer = this.#producerIn(this.#workload.reader, stepMs)
@@ -129,7 +140,7 @@ export class GrowthTraffic {
   }
 
   #checkConsumers(): string[] {
-    const { records } = this.#cluster.growth
+    const { records } = this.witness
     const missed = records.find((each) => this.#hasGroup && !this.#handled.has(placeOfGrown(each)))
     return [
       ...checkGrownRead('the running stream', this.#streamed, records),
@@ -138,14 +149,14 @@ export class GrowthTraffic {
   }
 
   #checkRate(): string[] {
-    const { plan, growth } = this.#cluster
+    const { plan } = this.#cluster
     const { rate } = this.#plan
     const hasWrongClocks =
       plan.settings.calendarSpeed !== undefined ||
       plan.steps.some(({ fault }) => fault.endsWith('-clock'))
     if (rate === 0 || hasWrongClocks || !this.#hasGroup) return []
-    this.#count('deliveries within a rate', growth.deliveriesMs.length)
-    const excess = exceededRate(growth.deliveriesMs, { fromMs: 0, toMs: Infinity, rate })
+    this.#count('deliveries within a rate', this.witness.deliveriesMs.length)
+    const excess = exceededRate(this.witness.deliveriesMs, { fromMs: 0, toMs: Infinity, rate })
     return excess === undefined ? [] : [`the group of the growing topic ${excess}`]
   }
 
@@ -156,9 +167,7 @@ export class GrowthTraffic {
       (name) => new Set(counts.map((count) => partitionForKey(name, count))).size > 1,
     )
     return [undefined, moved].flatMap((key) => {
-      const due = this.#cluster.growth.records.filter(
-        (each) => key === undefined || each.key === key,
-      )
+      const due = this.witness.records.filter((each) => key === undefined || each.key === key)
       const name = key === undefined ? 'a stream to the end' : 'a stream by key'
       const read: PolledRecord[] = []
       let failure: QuorateError | undefined
@@ -334,7 +343,7 @@ export class GrowthTraffic {
   }
 
   #count(what: string, times = 1): void {
-    this.tally[what] = (this.tally[what] ?? 0) + times
+    this.#tally[what] = (this.#tally[what] ?? 0) + times
   }
 
   #below(purpose: string, bound: number): number {

@@ -11,6 +11,7 @@ import type {
   HeldLedger,
 } from '../../simulator/checkers/held-ledger.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { HeldWitness } from '../../simulator/cluster/held-witness.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
 import type { PlanHeld } from '../../simulator/plan/plan-senders.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
@@ -52,7 +53,7 @@ export class SenderProcess {
   ) {
     this.cluster = cluster
     this.plan = cluster.plan.held!
-    this.ledger = cluster.held.ledger
+    this.ledger = cluster.witness(HeldWitness).ledger
     this.host = client.host
     this.core = client.core
     this.producerGroup = `senders-${this.plan.orphans * number}`
@@ -267,7 +268,11 @@ export class SimulatedHalfSender {
     const { cluster, core, host, plan, isCalm } = this.#sender
     const { topic, partition, share } = call.records[0]!
     if (isCalm || share === undefined) return
-    const target = { topic, partition, topicId: cluster.held.toClient(share.log.topicId) }
+    const target = {
+      topic,
+      partition,
+      topicId: cluster.witness(HeldWitness).toClient(share.log.topicId),
+    }
     const kind = this.#sender.below('overruled-as', 2) === 0 ? 'release' : 'drop'
     call.isOverruled = true
     core.line.submit(target, { kind, id: share.id }, host.monotonicMs() + plan.timeoutMs, () => {})

@@ -2,12 +2,25 @@
 // starts the senders in every client process and, once the faults are over, enforces the time limits of
 // checkers/held-bounds.ts. checkers/held-ledger.ts checks what happens meanwhile.
 import { eventClass } from '@quorate/actors/testing'
+import type { NodeOptions } from '@quorate/node/config/node-environment'
+import { keyBytesMax } from '@quorate/node/partition/intake/key-capacity'
 import type { Call } from '../../simulator/checkers/held-account.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
-import type { PlanSettings } from '../../simulator/plan/plan.ts'
+import type { Damages } from '../../simulator/cluster/damage.ts'
+import { HeldWitness } from '../../simulator/cluster/held-witness.ts'
+import type { Struck } from '../../simulator/cluster/struck.ts'
+import type { PlanSettings, Step } from '../../simulator/plan/plan.ts'
 import { type Debt, debtsOf } from '../checkers/held-bounds.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 import type { Workload } from '../workloads/workload.ts'
+import type {
+  Feature,
+  FeatureContext,
+  FeatureCounters,
+  FeatureHooks,
+  Phase,
+  RunStep,
+} from './feature.ts'
 import {
   consumeAndSend,
   DelaySender,
@@ -26,10 +39,19 @@ const callMs = 30_000
  */
 const settleMs = 1_800_000
 
-export class HeldTraffic {
-  readonly sideTopic: SideTopic
+export const heldFeature: Feature = (context) => context.plan.held && new HeldTraffic(context)
+
+class HeldTraffic implements FeatureHooks {
+  readonly witness: HeldWitness
+  readonly finish: Phase = ['held records do not settle after healing', () => this.#settleAll()]
+  readonly afterReadBack: Phase = [
+    'readers do not receive all released records',
+    () => this.#isAllRead(),
+  ]
+  readonly #sideTopic: SideTopic
   readonly #cluster: SimulatedCluster
   readonly #workload: Workload
+  readonly #damages: Damages
   readonly #database = new Map<string, Call>()
   readonly #senders: SenderProcess[] = []
   /**
@@ -41,11 +63,26 @@ export class HeldTraffic {
   #overloadedMs = Number.NEGATIVE_INFINITY
   #isCalm = false
 
-  constructor(cluster: SimulatedCluster, workload: Workload) {
+  constructor({ cluster, workload, damages }: FeatureContext) {
+    this.witness = cluster.witness(HeldWitness)
     this.#cluster = cluster
     this.#workload = workload
-    this.sideTopic = new SideTopic(workload.reader, cluster.plan.workload.replicas)
+    this.#damages = damages
+    this.#sideTopic = new SideTopic(workload.reader, cluster.plan.workload.replicas)
     workload.restartListeners.push((client) => this.#startIn(client))
+  }
+
+  nodeOptions(number: number): Partial<NodeOptions> {
+    const keys = (number + 1) * (this.#cluster.plan.held?.nodeKeysMax ?? 0)
+    return keys === 0 ? {} : { memory: { idempotencyKeyBytes: keys * keyBytesMax } }
+  }
+
+  createTopics(): void {
+    this.#sideTopic.create()
+  }
+
+  isReadyFor(step: RunStep): boolean {
+    return step !== 'traffic' || (this.witness.haveLevel && this.#sideTopic.idle)
   }
 
   start(): void {
@@ -57,8 +94,21 @@ export class HeldTraffic {
     for (const sender of this.#senders) sender.isCalm = true
   }
 
+  strike({ fault }: Step): Struck | undefined {
+    return fault === 'delete-topic' ? this.#sideTopic.delete() : undefined
+  }
+
+  /** Enforces the time limits at once, unless a damaged or absent node could still delay the cluster. */
+  healed(): void {
+    if (this.#cluster.away.size + this.#damages.done.length === 0) this.#beginBounds()
+  }
+
+  counters(): FeatureCounters {
+    return { held: this.witness.ledger.counts }
+  }
+
   /** Starts to check periodically that work on held records finishes in time. Further calls do nothing. */
-  beginBounds(): void {
+  #beginBounds(): void {
     if (this.#debts !== undefined) return
     const { simulation } = this.#cluster
     const tick = (): void => {
@@ -68,17 +118,17 @@ export class HeldTraffic {
     tick()
   }
 
-  settleAll(): boolean {
-    this.beginBounds()
+  #settleAll(): boolean {
+    this.#beginBounds()
     this.#tick()
     return this.#cluster.waitUntil(() => this.#debts!.size === 0, settleMs)
   }
 
   /** Whether the final read has reached the end of every partition. */
-  isAllRead(): boolean {
-    const { held, topic } = this.#cluster
+  #isAllRead(): boolean {
+    const { topic } = this.#cluster
     return topic!.members.every((_, partition) => {
-      const { records, readTo = 0 } = held.ledger.logOf({ topicId: topic!.id, partition })
+      const { records, readTo = 0 } = this.witness.ledger.logOf({ topicId: topic!.id, partition })
       return Math.max(readTo, this.#workload.starts.get(partition) ?? 0) === records.length
     })
   }
@@ -99,35 +149,35 @@ export class HeldTraffic {
   }
 
   #tick(): void {
-    const { simulation, held, nodes } = this.#cluster
+    const { simulation, nodes } = this.#cluster
     // A graceful shutdown may outlast the faults, so restart the time limits for as long as any node is stopping.
     if (nodes.some(({ stopping }) => stopping)) this.#debts = undefined
-    if (held.isStorageOverloaded) this.#overloadedMs = simulation.nowMs
+    if (this.witness.isStorageOverloaded) this.#overloadedMs = simulation.nowMs
     const debts = new Map<string, number>()
     for (const [text, withinMs] of this.#owed()) {
       const sinceMs = (Number.isFinite(withinMs) && this.#debts?.get(text)) || simulation.nowMs
       debts.set(text, sinceMs)
       if (simulation.nowMs - sinceMs >= withinMs)
-        held.ledger.violations.push(`${text} within ${withinMs} ms`)
+        this.witness.ledger.violations.push(`${text} within ${withinMs} ms`)
     }
     this.#debts = debts
   }
 
   *#owed(): Generator<Debt> {
-    const { held, plan, topic, simulation } = this.#cluster
+    const { plan, topic, simulation } = this.#cluster
     const { workMs, timeoutMs, outputEvery } = plan.held!
     const living = this.#senders.filter(({ host }) => !host.crashed)
     const givenMs = Math.max(workMs + 2 * timeoutMs, plan.settings.deliveryTimeoutMs)
     for (const { open } of living)
       for (const { name } of open) yield [`${name} does not end`, givenMs + callMs]
-    if (!this.sideTopic.idle) yield ['deleting or creating a topic does not finish', 2 * callMs]
+    if (!this.#sideTopic.idle) yield ['deleting or creating a topic does not finish', 2 * callMs]
     for (const partition of outputEvery > 0 ? topic!.members.keys() : []) {
-      const { key, consumedFrom } = held.ledger.logOf({ topicId: topic!.id, partition })
+      const { key, consumedFrom } = this.witness.ledger.logOf({ topicId: topic!.id, partition })
       if (consumedFrom === undefined) yield [`${key} is not consumed`, callMs]
     }
     const releaseMs = releaseMsOf(plan.settings, simulation.nowMs - this.#overloadedMs)
-    yield* debtsOf(held.ledger.account, {
-      ...{ wallMs: held.wallMs, releaseMs, workMs },
+    yield* debtsOf(this.witness.ledger.account, {
+      ...{ wallMs: this.witness.wallMs, releaseMs, workMs },
       hasMember: (name) => living.some(({ producerGroup }) => producerGroup === name),
     })
   }

@@ -5,6 +5,8 @@ import { tokenVerifier } from '@quorate/node/access/verifiers'
 import { kafkaGroups } from '@quorate/node/partition/parts/kafka-groups'
 import { shardKey } from '@quorate/node/storage/log/log-entry'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { HeldWitness } from '../../simulator/cluster/held-witness.ts'
+import { KafkaWitness } from '../../simulator/cluster/kafka-witness.ts'
 import type { PolledRecord } from '../../simulator/history/event.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
 import { compactedTopicName } from '../../simulator/plan/plan-compaction.ts'
@@ -20,6 +22,7 @@ import {
 } from '../clients/kafka/client.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
 import type { TrackedSend, Workload } from '../workloads/workload.ts'
+import type { Feature, FeatureContext, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
 import { KafkaTraffic } from './kafka-traffic.ts'
 import { KafkaTransactionTraffic } from './kafka-transaction-traffic.ts'
 
@@ -33,11 +36,18 @@ interface Fetched {
 const finalLag = 3
 const addUserMs = 30_000
 
-export class KafkaRun {
+export const kafkaFeature: Feature = (context) =>
+  context.plan.kafka && new KafkaRun(context, context.plan.kafka)
+
+export class KafkaRun implements FeatureHooks {
+  readonly witness: KafkaWitness
+  readonly finish: Phase = ['Kafka clients do not finish', () => this.#finish()]
   /** Counts the responses by API and error, and other events such as restarts of members. */
-  readonly tally: Record<string, number> = {}
+  readonly #tally: Record<string, number> = {}
   readonly #stage: KafkaStage
   readonly #workload: Workload
+  /** Starts the absent nodes if `$kafka` reports that it waits for one of them, and returns whether it did. */
+  readonly #unblock: () => boolean
   readonly #traffic: KafkaTraffic
   readonly #transactions: KafkaTransactionTraffic | undefined
   /** Commits new transactions in the latest restored cluster, if its backup has their topic. */
@@ -47,12 +57,14 @@ export class KafkaRun {
   /** The time by which all delayed requests have been sent. */
   #quietAtMs = 0
 
-  constructor(cluster: SimulatedCluster, plan: PlanKafka, workload: Workload) {
+  constructor({ cluster, workload, startNodesFor }: FeatureContext, plan: PlanKafka) {
+    this.witness = cluster.witness(KafkaWitness)
     const count = (what: string): void => {
-      this.tally[what] = (this.tally[what] ?? 0) + 1
+      this.#tally[what] = (this.#tally[what] ?? 0) + 1
     }
     this.#stage = { cluster, plan, count, recorder: intoHistory(cluster, workload), isCalm: false }
     this.#workload = workload
+    this.#unblock = () => startNodesFor((shard) => this.witness.isCoordinatorShard(shard))
     this.#traffic = new KafkaTraffic(this.#stage, workload.reader)
     this.#transactions =
       plan.transactions &&
@@ -81,20 +93,21 @@ export class KafkaRun {
     this.#quietAtMs = this.#stage.cluster.simulation.nowMs + lateMsMax
   }
 
-  /**
-   * Checks that the clients of the healed cluster finish their work, and disconnects them. If a group is stuck, it calls
-   * `unblock`, which returns true if it has started a node that the coordinator needs.
-   */
-  finish(unblock: () => boolean): boolean {
+  counters(): FeatureCounters {
+    return { kafka: this.#tally }
+  }
+
+  /** Checks that the clients of the healed cluster finish their work, and disconnects them. */
+  #finish(): boolean {
     const { cluster, plan } = this.#stage
     this.#traffic.sendLast()
     this.#traffic.awaitReaders()
-    this.#traffic.awaitGroups(0, unblock)
+    this.#traffic.awaitGroups(0, this.#unblock)
     if (plan.latePerMille > 0)
       cluster.waitUntil(() => false, Math.max(0, this.#quietAtMs - cluster.simulation.nowMs))
     this.#traffic.awaitGroups(finalLag)
     this.#traffic.suspend()
-    this.#transactions?.finish(unblock)
+    this.#transactions?.finish(this.#unblock)
     return !cluster.violated
   }
 
@@ -190,7 +203,8 @@ export class KafkaRun {
 
 /** Returns a recorder that puts the records of Kafka clients through the same checks as those of the workload. */
 function intoHistory(cluster: SimulatedCluster, workload: Workload): KafkaRecorder {
-  const { simulation, plan, held } = cluster
+  const { simulation, plan } = cluster
+  const held = cluster.witness(HeldWitness)
   const { history } = workload
   const topic = topicName
   return {

@@ -9,6 +9,7 @@ import { kafkaGroups } from '@quorate/node/partition/parts/kafka-groups'
 import { sleep, type Task } from '@quorate/node/scheduling/task'
 import { EntryType, parseShardKey } from '@quorate/node/storage/log/log-entry'
 import type { TopicDescription } from '@quorate/protocol'
+import { KafkaWitness } from '../../simulator/cluster/kafka-witness.ts'
 import { losses } from '../../simulator/plan/plan-backup.ts'
 import { type PlanKafkaTransactions, transactionTopic } from '../../simulator/plan/plan-kafka.ts'
 import { KafkaTransactionLedger } from '../checkers/kafka-transaction-ledger.ts'
@@ -51,7 +52,7 @@ export class KafkaTransactionTraffic {
   /** Creates the topic, and returns whether that has succeeded in time. */
   createTopic(): boolean {
     const { cluster } = this.#stage
-    const { kafka } = cluster
+    const kafka = cluster.witness(KafkaWitness)
     const auditor = this.#process
     // The topic is compacted, so that queries for its end wait for open transactions. The records have no keys, so
     // passes must copy them all. A plan that loses a majority gets no passes, because a recovery cannot report a torn
@@ -137,7 +138,7 @@ export class KafkaTransactionTraffic {
 
   /** Checks that each transaction of the old cluster is whole or absent after the restore, unless it is reported. */
   checkRestored({ before, committed }: Pick<ObservedRestore, 'before' | 'committed'>): string[] {
-    const { transactionTopicId } = this.#stage.cluster.kafka
+    const { transactionTopicId } = this.#stage.cluster.witness(KafkaWitness)
     const values: string[] = []
     const offsets = new Map<string, number>()
     for (const [key, { records, machine }] of before.partitions) {

@@ -12,6 +12,7 @@ import {
 import { metadataKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
 import type { EntryFacts } from '../../simulator/checkers/commit-history.ts'
+import { BackupWitness } from '../../simulator/cluster/backup-witness.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { dataFolder, type SimulatedNode } from '../../simulator/cluster/simulated-node.ts'
 import { losses } from '../../simulator/plan/plan-backup.ts'
@@ -70,7 +71,7 @@ export class MajorityLoss {
   #loseMinority(): boolean {
     for (const node of this.#lost.slice(0, -1)) node.leave()
     const isCaughtUp = (): boolean =>
-      [...this.#cluster.backups.history.logs].every(([shard, log]) => {
+      [...this.#cluster.witness(BackupWitness).history.logs].every(([shard, log]) => {
         const last = log.get(Math.max(...log.keys()))!
         return !this.#hasReplica(shard) || this.#isOnSurvivor(shard, last)
       })
@@ -102,7 +103,7 @@ export class MajorityLoss {
    * may end at an entry that no survivor has, but if they have later entries, the report must call that log partial.
    */
   #checkKept({ backup, report }: SalvageResult, isSequential: boolean): string[] {
-    const { history } = this.#cluster.backups
+    const { history } = this.#cluster.witness(BackupWitness)
     return backup.manifest.shards.flatMap((log) => {
       const shard = shardKey(log.shard)
       const isWhole = isSequential && this.#hasReplica(shard)

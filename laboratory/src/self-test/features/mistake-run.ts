@@ -23,6 +23,7 @@ import { mistakes, type PlanMistake } from '../../simulator/plan/plan-mistake.ts
 import { recordsOn } from '../checkers/surviving-copies.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
 import { type TrackedSend, takeRecords } from '../workloads/workload.ts'
+import type { Feature } from './feature.ts'
 
 /** The time within which a cluster that can serve must do so. */
 const serveMs = 60_000
@@ -34,7 +35,21 @@ const meetMs = 6_000
 const ownProducer = 99
 const encoder = new TextEncoder()
 
-export class MistakeRun {
+export const mistakeFeature: Feature = ({ plan: { mistake }, cluster, workload, damages }) => {
+  if (mistake === undefined) return undefined
+  let run: MistakeRun | undefined
+  return {
+    conclude: () => {
+      // The checks assume that all nodes run, and that no disk is damaged.
+      if (damages.done.length + cluster.away.size > 0) return []
+      run = new MistakeRun(cluster, mistake)
+      return run.run(workload.sends)
+    },
+    counters: () => (run ? { mistake: run.tally } : {}),
+  }
+}
+
+class MistakeRun {
   /** How often each notable thing has happened, such as a second history. */
   readonly tally: Record<string, number> = {}
   readonly #cluster: SimulatedCluster

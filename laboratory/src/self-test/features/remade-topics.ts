@@ -7,12 +7,15 @@ import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { checkRemade, type ReadOfName, type SentToName } from '../checkers/remade.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
 import { takeRecords } from '../workloads/workload.ts'
+import type { Feature, FeatureHooks } from './feature.ts'
 
 const askAgainMs = 500
 const options = { deadlineMs: 10_000, repeatable: false }
 const prefix = 'remade-'
 
-export class RemadeTopics {
+export const remadeTopicFeature: Feature = ({ cluster }) => new RemadeTopics(cluster)
+
+class RemadeTopics implements FeatureHooks {
   readonly #programs: Programs
   readonly #topics: readonly RemadeTopic[]
   #swept = true
@@ -36,8 +39,8 @@ export class RemadeTopics {
     return this.#topics.reduce((sum, { read }) => sum + read, 0)
   }
 
-  /** Whether all of these topics have been deleted. */
-  get idle(): boolean {
+  /** Delays the final checks until all of these topics have been deleted. */
+  isReadyFor(): boolean {
     return this.#swept
   }
 

@@ -6,7 +6,10 @@ import { planRestore } from '@quorate/backup/restore/restore-plan'
 import { type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { dumpStorage } from '@quorate/node/storage/offline/dump'
 import { type EntryFacts, factsOf } from '../../simulator/checkers/commit-history.ts'
+import { BackupWitness } from '../../simulator/cluster/backup-witness.ts'
 import { type ClusterOrigin, SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { CompactionWitness } from '../../simulator/cluster/compaction-witness.ts'
+import { KafkaWitness } from '../../simulator/cluster/kafka-witness.ts'
 import { dataFolder } from '../../simulator/cluster/simulated-node.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
 import { tickWalFileBytes } from '../../simulator/plan/plan-timers.ts'
@@ -53,7 +56,10 @@ export function runRestored(old: SimulatedCluster, order: RestoreOrder): Simulat
   if (cluster.clusterId === old.clusterId) alarms.push('it has the id of the old cluster')
   const machine = new BackupMachine(cluster, () => {})
   const traffic = new RestoredTraffic(cluster, before)
-  const own = cluster.backups.history
+  if (kafka) cluster.attach({ witness: cluster.witness(KafkaWitness) })
+  if (order.compaction) cluster.attach({ witness: cluster.witness(CompactionWitness) })
+  cluster.attach({ witness: cluster.witness(BackupWitness) })
+  const own = cluster.witness(BackupWitness).history
   const committed: ObservedRestore['committed'][number][] = []
   own.onCommitted = (shard, entry) => {
     for (const record of recordsIn(entry)) committed.push({ ...record, shard })

@@ -11,6 +11,7 @@ import type {
   TimerHistory,
 } from '../../simulator/checkers/timer-history.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { TimerWitness } from '../../simulator/cluster/timer-witness.ts'
 import type { PlanTimers } from '../../simulator/plan/plan-timers.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 
@@ -78,7 +79,7 @@ export class TimerSender {
     this.host = client.host
     this.#cluster = cluster
     this.#plan = cluster.plan.timers!
-    this.#history = cluster.timers.history
+    this.#history = cluster.witness(TimerWitness).history
     this.#commons = commons
     this.#client = client.name
     this.#core = client.core

@@ -5,14 +5,16 @@ import { simulatedEpochMs } from '@quorate/actors/testing'
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { limits } from '@quorate/node/limits/limits'
 import type { TopicDescription } from '@quorate/protocol'
-import { type DelayedRecord, timerControlLevel } from '@quorate/protocol/private'
+import { type DelayedRecord, timerControlLevel, timersLevel } from '@quorate/protocol/private'
 import type { TimerTerms } from '../../simulator/checkers/timer-history.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { TimerWitness } from '../../simulator/cluster/timer-witness.ts'
 import { valueMark } from '../../simulator/history/values.ts'
 import type { Plan, Step } from '../../simulator/plan/plan.ts'
 import { checkTimers, missingTimers } from '../checkers/timer-rules.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 import type { Workload } from '../workloads/workload.ts'
+import type { Feature, FeatureContext, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
 import {
   farDelayMs,
   type SenderCommons,
@@ -20,9 +22,6 @@ import {
   TimerSender,
   timerTopicName,
 } from './timer-senders.ts'
-
-/** The simulated time at which the cluster starts. It is 7 s before an even minute, so that cron schedules tick. */
-export const timersStartMs: number = 120_000 - (simulatedEpochMs % 120_000) - 7_000
 
 /** The number of partitions with which the timers' topic is created. */
 export const timerPartitions = 2
@@ -43,9 +42,16 @@ const commitMs = 30_000
 /** After cluster time has jumped, partitions may refuse every deadline that a client can set for this long. */
 const refusedMs = 35_000
 
-export class TimerTraffic {
+export const timerFeature: Feature = (context) => context.plan.timers && new TimerTraffic(context)
+
+class TimerTraffic implements FeatureHooks {
+  readonly witness: TimerWitness
+  /** The cluster starts 7 s before an even minute, so that cron schedules tick. */
+  readonly startMs = 120_000 - (simulatedEpochMs % 120_000) - 7_000
+  readonly finish: Phase = ['timers do not settle after healing', () => this.#finish()]
   readonly #cluster: SimulatedCluster
   readonly #workload: Workload
+  readonly #finishUpgrade: () => boolean
   readonly #commons: SenderCommons = {
     rows: new Map(),
     definitions: new Map(),
@@ -58,15 +64,17 @@ export class TimerTraffic {
   readonly #eventPlaces = new Set<string>()
   #isCalm = false
 
-  constructor(cluster: SimulatedCluster, workload: Workload) {
+  constructor({ cluster, workload, finishUpgrade }: FeatureContext) {
+    this.witness = cluster.witness(TimerWitness)
     this.#cluster = cluster
     this.#workload = workload
+    this.#finishUpgrade = finishUpgrade
     workload.restartListeners.push((client) => this.#startIn(client))
-    cluster.timers.seen = ({ mark, ticks, delayMs = 0 }, place) => {
-      if (delayMs >= farDelayMs) cluster.timers.history.count('far timers fired')
+    this.witness.seen = ({ mark, ticks, delayMs = 0 }, place) => {
+      if (delayMs >= farDelayMs) this.witness.history.count('far timers fired')
       const timer = this.#commons.events.get(mark)
       const kind = ticks ? (ticks.periodMs % 60_000 === 0 ? 'cron ticks' : 'ticks') : 'fired'
-      cluster.timers.history.count(timer === undefined ? kind : 'events')
+      this.witness.history.count(timer === undefined ? kind : 'events')
       if (timer === undefined) return
       this.#eventPlaces.add(place)
       this.#sawEvent(timer)
@@ -74,8 +82,8 @@ export class TimerTraffic {
   }
 
   /** Creates the topic, and returns whether that has succeeded in time. */
-  createTopic(): boolean {
-    const { plan, timers, simulation } = this.#cluster
+  prepare(): boolean {
+    const { plan, simulation } = this.#cluster
     const { segmentBytes, retentionBytes, retentionMs, segmentMs } = plan.settings
     const body = {
       ...{
@@ -88,11 +96,11 @@ export class TimerTraffic {
       ...(retentionBytes > 0 && { retentionBytes }),
     }
     const untilMs = simulation.nowMs + createMs
-    this.#cluster.waitUntil(() => timers.haveLevel, createMs)
+    this.#cluster.waitUntil(() => this.witness.haveLevel, createMs)
     while (simulation.nowMs < untilMs && !this.#cluster.violated) {
       this.#ask('create', body)
       const topic = this.#ask<TopicDescription>('describe', undefined)
-      timers.topicId = topic && topicIndexOf(topic.topicId)
+      this.witness.topicId = topic && topicIndexOf(topic.topicId)
       if (topic !== undefined) return true
       this.#pause(pollMs)
     }
@@ -109,14 +117,19 @@ export class TimerTraffic {
 
   /** Returns the violations in what has happened so far. */
   check(): string[] {
-    return checkTimers(this.#cluster.timers.history, termsOf(this.#cluster.plan))
+    return checkTimers(this.witness.history, termsOf(this.#cluster.plan))
+  }
+
+  counters(): FeatureCounters {
+    return { timers: this.witness.history.tally }
   }
 
   /** Lets a healed cluster finish its timers, and returns all violations. */
-  finish(): string[] {
-    const { simulation, plan, timers } = this.#cluster
+  #finish(): string[] {
+    if (!this.witness.hasReached(timersLevel)) this.#finishUpgrade()
+    const { simulation, plan } = this.#cluster
     const untilMs = simulation.nowMs + settleMs
-    const healthyMs = timers.trueMs
+    const healthyMs = this.witness.trueMs
     let wrong = this.check()
     let open = ['the timers were not checked']
     while (wrong.length === 0 && open.length > 0 && !this.#cluster.violated) {
@@ -145,7 +158,7 @@ export class TimerTraffic {
         : []
     })
     this.#cluster.waitUntil(() => violations !== undefined, 2 * commitMs)
-    this.#cluster.timers.history.count('corrected clocks')
+    this.witness.history.count('corrected clocks')
     return violations ?? ['a transaction does not end after a clock was corrected']
   }
 
@@ -154,11 +167,11 @@ export class TimerTraffic {
    * `healthyMs` is a wall-clock time at which the cluster was already healthy.
    */
   #unfinished(healthyMs: number): string[] {
-    const { timers, plan } = this.#cluster
+    const { plan } = this.#cluster
     const longestMs = plan.timers!.delayMs * (plan.settings.calendarSpeed ?? 1)
     if ([...this.#senders.values()].some(({ open }) => open > 0))
       return ['a call about a timer does not end']
-    const [askedMs, answered] = [timers.trueMs, timers.history.list()]
+    const [askedMs, answered] = [this.witness.trueMs, this.witness.history.list()]
     const listed = this.#ask<{ records: DelayedRecord[] }>('delayed', { limit: 1_000 })
     if (listed === undefined) return ['the pending timers cannot be listed']
     const pending = listed.records.map(({ id, value = '', deliverAtMs: dueMs, schedule }) => ({
@@ -172,10 +185,10 @@ export class TimerTraffic {
     // A leader notices an accelerated wall clock only in its periodic work, so a frequent schedule is nearly always due.
     const tickedUntilMs = plan.settings.calendarSpeed === undefined ? askedMs : healthyMs
     const late = pending.flatMap(({ id, mark, dueMs, schedule }) => {
-      const { name, delayMs = 0 } = timers.history.settingOf(mark)!
+      const { name, delayMs = 0 } = this.witness.history.settingOf(mark)!
       // A far timer is fired, which shows that its record has survived retention.
       if (delayMs >= farDelayMs && dueMs > askedMs + farDelayMs / 2) {
-        if (!timers.hasReached(timerControlLevel)) return []
+        if (!this.witness.hasReached(timerControlLevel)) return []
         sender!.operate('fire', name, id)
         return [`${mark} cannot be fired`]
       }
@@ -183,7 +196,7 @@ export class TimerTraffic {
       const isFarAhead = !termsOf(plan).hasRightClocks && dueMs > askedMs + longestMs
       return (schedule ? dueMs > tickedUntilMs : isFarAhead) ? [] : [`${mark} does not fire`]
     })
-    return [...late, ...missingTimers(timers.history)]
+    return [...late, ...missingTimers(this.witness.history)]
   }
 
   #startIn(client: SimulatedClient): void {
@@ -213,7 +226,7 @@ export class TimerTraffic {
     const drawn = this.#cluster.simulation.random.integer('timers/reader', 2 * senders.length)
     const sender = senders[drawn]
     sender?.host.nextTurn(() => {
-      this.#cluster.timers.history.count('cancels after an event')
+      this.witness.history.count('cancels after an event')
       sender.cancel(timer)
     })
   }

@@ -5,6 +5,7 @@ import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
 import { type AnsweredSearch, judgeSearch, type StampedRecord } from '../checkers/search-rules.ts'
 import type { Workload } from '../workloads/workload.ts'
+import type { Feature, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
 
 const callOptions = { deadlineMs: 5_000, repeatable: true }
 /** The number of searches in each partition after the faults. */
@@ -12,9 +13,15 @@ const finalSearches = 8
 const askAgainMs = 500
 const finishMs = 120_000
 
-export class TimestampSearches {
+export const searchFeature: Feature = ({ plan, cluster, workload }) => {
+  const everyMs = plan.workload.searchEveryMs
+  return everyMs === undefined ? undefined : new TimestampSearches(cluster, workload, everyMs)
+}
+
+class TimestampSearches implements FeatureHooks {
+  readonly afterReadBack: Phase = ['searches by timestamp do not finish', () => this.#finish()]
   /** The number of answers that were compared with the log. */
-  checked = 0
+  #checked = 0
   readonly #cluster: SimulatedCluster
   readonly #workload: Workload
   readonly #everyMs: number
@@ -45,11 +52,15 @@ export class TimestampSearches {
     this.#isStopped = true
   }
 
+  counters(): FeatureCounters {
+    return { searches: this.#checked }
+  }
+
   /**
    * Searches for the timestamps of stored records and for the times just after them, and checks all answers. Returns
-   * false if the cluster does not answer. Call it when nothing is written to the topic any more.
+   * false if the cluster does not answer.
    */
-  finish(): boolean {
+  #finish(): boolean {
     const logs = this.#readAll()
     if (logs === undefined) return false
     const earlier = this.#answered.splice(0)
@@ -72,7 +83,7 @@ export class TimestampSearches {
     for (const search of [...earlier, ...this.#answered]) {
       const wrong = judgeSearch(search, retained[search.partition]!)
       if (wrong !== undefined) this.#cluster.alarms.push(wrong)
-      this.checked += 1
+      this.#checked += 1
     }
     return true
   }

@@ -6,17 +6,24 @@ import type { ListReply } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 import type { Workload } from '../workloads/workload.ts'
+import type { Feature, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
 
 const deadlineMs = 5_000
+const askAgainMs = 500
+const listMs = 30_000
 /** Each topic listing records in the history whether this many of the most recent topic names exist. */
 const namesPolled = 3
 
 /** The errors that mean that the topic is already in the requested state. */
 const alreadySo: ReadonlySet<string> = new Set(['QUORATE_TOPIC_EXISTS', 'QUORATE_UNKNOWN_TOPIC'])
 
-export class TopicChurn {
+export const topicChurnFeature: Feature = ({ cluster, workload }) =>
+  new TopicChurn(cluster, workload)
+
+class TopicChurn implements FeatureHooks {
+  readonly afterReadBack: Phase = ['topics cannot be listed after healing', () => this.#listAll()]
   /** How many requests to create or delete a topic got a definite answer. */
-  done = 0
+  #done = 0
   readonly #cluster: SimulatedCluster
   readonly #workload: Workload
   #names = 1
@@ -28,8 +35,8 @@ export class TopicChurn {
     this.#workload = workload
   }
 
-  /** Whether no request is in flight. */
-  get idle(): boolean {
+  /** Delays the final checks while a request is in flight. */
+  isReadyFor(): boolean {
     return this.#open === 0
   }
 
@@ -43,9 +50,21 @@ export class TopicChurn {
     this.#running = false
   }
 
-  /** Lists the topics, and records in the history whether each name ever used exists. */
-  listAll(done: (listed: boolean) => void): void {
-    this.#list(this.#workload.reader, 1, done)
+  counters(): FeatureCounters {
+    return { churned: this.#done }
+  }
+
+  /** Lists the topics, and records in the history whether each name ever used exists. Returns false if that fails. */
+  #listAll(): boolean {
+    const { reader } = this.#workload
+    let isListed = false
+    const list = (): void =>
+      this.#list(reader, 1, (listed) => {
+        isListed = listed
+        if (!listed) reader.host.setTimer(list, askAgainMs)
+      })
+    list()
+    return this.#cluster.waitUntil(() => isListed, listMs)
   }
 
   /** Creates the topic if `before` is `absent`, and deletes it otherwise. Then schedules the next change. */
@@ -68,7 +87,7 @@ export class TopicChurn {
       else if (!isSo) history.fail(of, this.#nowMs, error.code)
       else history.ok('register', of, this.#nowMs, error === undefined ? {} : { value: to })
       if (isUnknown) this.#names += 1
-      else this.done += 1
+      else this.#done += 1
       const after = isUnknown || (to === null) === isSo ? 'absent' : 'present'
       reader.host.setTimer(() => this.#change(after), churnEveryMs)
     })

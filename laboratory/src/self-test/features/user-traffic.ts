@@ -11,14 +11,7 @@ import type { PlanUsers } from '../../simulator/plan/plan-users.ts'
 import { AccessLedger } from '../checkers/access-ledger.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
 import { tryToken } from '../clients/token-login.ts'
-
-/** What the workload must know about the faults of the plan. */
-export interface NodeFates {
-  /** True if the node's data directory is lost or is an old copy, so that its confirmations no longer hold. */
-  isLost(node: string): boolean
-  /** The nodes that were told to leave. Once they have left, nobody asks them to confirm anything. */
-  readonly leaving: ReadonlySet<string>
-}
+import type { Feature, FeatureContext, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
 
 /** A user whose state is known, because every change of it was answered. */
 interface KnownUser {
@@ -35,11 +28,18 @@ const roundEveryMs = 125
 /** The time within which all nodes of a healthy cluster must agree on the users. */
 const agreeMs = 30_000
 
-export class UserTraffic {
+export const userFeature: Feature = (context) =>
+  context.plan.users && new UserTraffic(context, context.plan.users)
+
+class UserTraffic implements FeatureHooks {
+  readonly finish: Phase = ['nodes do not agree on the users after healing', () => this.#allAgree()]
   readonly ledger = new AccessLedger()
   readonly #cluster: SimulatedCluster
   readonly #settings: PlanUsers
-  readonly #fates: NodeFates
+  /** The nodes whose data directory is lost or is an old copy, so that their confirmations no longer hold. */
+  readonly #lost: ReadonlySet<string>
+  /** The nodes that were told to leave. Once they have left, nobody asks them to confirm anything. */
+  readonly #leaving: ReadonlySet<string>
   readonly #admin: SimulatedClient
   readonly #network: ByteNetwork
   /** The known users that have no change in flight. */
@@ -50,10 +50,11 @@ export class UserTraffic {
   #isLockChanging = false
   #running = false
 
-  constructor(cluster: SimulatedCluster, settings: PlanUsers, fates: NodeFates) {
+  constructor({ cluster, damages, leaving }: FeatureContext, settings: PlanUsers) {
     this.#cluster = cluster
     this.#settings = settings
-    this.#fates = fates
+    this.#lost = damages.atlas.out
+    this.#leaving = leaving
     this.#admin = new SimulatedClient('admin', cluster)
     this.#network = cluster.clientNetwork(cluster.simulation.host('intruder'))
   }
@@ -74,8 +75,12 @@ export class UserTraffic {
     this.#running = false
   }
 
+  counters(): FeatureCounters {
+    return { users: this.ledger.tally }
+  }
+
   /** Checks, after healing, that every node admits each valid token, and none that was removed, confirmed or not. */
-  allAgree(): boolean {
+  #allAgree(): boolean {
     const cluster = this.#cluster
     const untilMs = cluster.simulation.nowMs + agreeMs
     if (!cluster.waitUntil(() => this.#open === 0, agreeMs)) return false
@@ -87,10 +92,7 @@ export class UserTraffic {
     while (cluster.simulation.nowMs < untilMs && !cluster.violated) {
       const nodes = cluster.nodes.filter(
         ({ name, running }) =>
-          running &&
-          !cluster.away.has(name) &&
-          !this.#fates.leaving.has(name) &&
-          !this.#fates.isLost(name),
+          running && !cluster.away.has(name) && !this.#leaving.has(name) && !this.#lost.has(name),
       )
       let left = nodes.length * expected.length
       for (const node of nodes) {
@@ -179,7 +181,7 @@ export class UserTraffic {
       if (reply !== undefined) {
         this.ledger.count(what)
         if (reply.unconfirmed.length > 0) this.ledger.count('changes with unconfirmed nodes')
-        confirmed([...reply.unconfirmed, ...this.#fates.leaving])
+        confirmed([...reply.unconfirmed, ...this.#leaving])
         this.#maybeCutPower()
       } else if (/_USER|INVALID|PERMISSION|INTERNAL/.test(error?.code ?? '')) {
         this.#cluster.alarms.push(`${verb} is refused: ${error?.message}`)
@@ -213,11 +215,11 @@ export class UserTraffic {
 
   #try(node: SimulatedNode, token: string, done: (user: string | undefined) => void): void {
     const { name, address } = node
-    if (this.#fates.isLost(name)) return
+    if (this.#lost.has(name)) return
     const judge = this.ledger.attempt(name, token)
     this.#logins += 1
     const judged = (user: string | undefined): void => {
-      if (!this.#fates.isLost(name)) judge(user)
+      if (!this.#lost.has(name)) judge(user)
       if (user) this.ledger.count('logins admitted')
       this.#cluster.alarms.push(...this.ledger.violations.splice(0))
       done(user)

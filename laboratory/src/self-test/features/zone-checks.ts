@@ -3,9 +3,18 @@
 import { eventClass } from '@quorate/actors/testing'
 import type { ClusterStatus } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { ZoneWitness } from '../../simulator/cluster/zone-witness.ts'
 import type { Plan, Step } from '../../simulator/plan/plan.ts'
 import { isChange } from '../faults/membership.ts'
 import type { Workload } from '../workloads/workload.ts'
+import type {
+  Feature,
+  FeatureContext,
+  FeatureCounters,
+  FeatureHooks,
+  Phase,
+  RunStep,
+} from './feature.ts'
 
 /** Once a zone's outage is the only fault, the cluster has this long to acknowledge a write in every partition. */
 const failoverMs = 4_000
@@ -15,24 +24,31 @@ const spreadMs = 120_000
 const askAgainMs = 500
 const askOptions = { deadlineMs: 5_000, repeatable: true }
 
-export class ZoneChecks {
-  /** The number of outages in which every partition has acknowledged a write. */
-  survived = 0
+export const zoneFeature: Feature = (context) => context.plan.zones && new ZoneChecks(context)
+
+class ZoneChecks implements FeatureHooks {
+  readonly witness: ZoneWitness
+  readonly finish: Phase = ['rebalancing does not spread over the zones', () => this.#spread()]
   readonly #cluster: SimulatedCluster
   readonly #workload: Workload
+  readonly #leaving: ReadonlySet<string>
+  /** The number of outages in which every partition has acknowledged a write. */
+  #survived = 0
 
-  constructor(cluster: SimulatedCluster, workload: Workload) {
+  constructor({ cluster, workload, leaving }: FeatureContext) {
+    this.witness = cluster.witness(ZoneWitness)
     this.#cluster = cluster
     this.#workload = workload
+    this.#leaving = leaving
   }
 
-  /** True once every node is ready. From feature level 6 on, the metadata then has every node's zone. */
-  get isFormed(): boolean {
+  /** Delays the topic until every node is ready. From feature level 6 on, the metadata then has every node's zone. */
+  isReadyFor(step: RunStep): boolean {
     const { nodes } = this.#cluster
-    return nodes.every(({ broker }) => broker?.ready().every(({ ok }) => ok))
+    return step !== 'topic' || nodes.every(({ broker }) => broker?.ready().every(({ ok }) => ok))
   }
 
-  /** Schedules the writes that test each outage. Call it when the faults are scheduled. */
+  /** Schedules the writes that test each outage. */
   start(): void {
     const { simulation, plan, alarms } = this.#cluster
     for (const { atMs, forMs, target } of outagesToSurvive(plan)) {
@@ -45,7 +61,7 @@ export class ZoneChecks {
           const stopped = [...probes.keys()].filter((at) => probes[at]!.outcome !== 'acked')
           const excused = this.#cluster.leaderlessAfterTornWrite()
           const failed = stopped.filter((at) => !excused.includes(this.#cluster.keyOf(at) ?? ''))
-          if (stopped.length === 0) this.survived += 1
+          if (stopped.length === 0) this.#survived += 1
           if (failed.length > 0)
             alarms.push(`no write succeeds while ${target} is lost, in partitions: ${failed}`)
         })
@@ -53,12 +69,19 @@ export class ZoneChecks {
     }
   }
 
+  counters(): FeatureCounters {
+    return { zoneOutages: this.#survived }
+  }
+
   /** Rebalances the cluster, and waits until it has finished and names no avoidable risk. */
-  spread(): boolean {
+  #spread(): boolean {
+    // Nothing can move to a node that stays down.
+    if ([...this.#cluster.away].some((node) => !this.#leaving.has(node))) return true
     // A cluster that was formed at a low feature level may only now reach the level that supports zones.
-    const { plan, zones } = this.#cluster
+    const { plan } = this.#cluster
     const asMachines = plan.zones?.asMachines === true
-    if (!this.#cluster.waitUntil(() => asMachines || zones.areRecorded, spreadMs)) return false
+    if (!this.#cluster.waitUntil(() => asMachines || this.witness.areRecorded, spreadMs))
+      return false
     const { reader } = this.#workload
     let isSpread = false
     const check = (): void =>

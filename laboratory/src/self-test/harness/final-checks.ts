@@ -11,7 +11,6 @@ import { topicName } from '../../simulator/plan/plan.ts'
 import { checkSurvivingCopies } from '../checkers/surviving-copies.ts'
 import { healthProblems } from '../faults/healing.ts'
 import type { MembershipFaults } from '../faults/membership.ts'
-import type { TopicChurn } from '../features/topic-churn.ts'
 import { noteStarts, type TopicUnderTest } from '../workloads/topic-under-test.ts'
 import type { Workload } from '../workloads/workload.ts'
 import { checkLostEntries, isNamed, isRetained } from './lost-entries.ts'
@@ -210,17 +209,6 @@ export class FinalChecks {
       })
     }
     return this.#cluster.waitUntil(() => found, settleMs)
-  }
-
-  listTopics(churn: TopicChurn): boolean {
-    let listed = false
-    const list = (): void =>
-      churn.listAll((done) => {
-        listed = done
-        if (!done) this.#workload.reader.host.setTimer(list, askAgainMs)
-      })
-    list()
-    return this.#cluster.waitUntil(() => listed, settleMs)
   }
 
   readBack(): boolean {

@@ -2,10 +2,10 @@
 // while faults are injected. After healing, every send must settle, every partition must accept writes, and
 // all records are read back and compared (final-checks.ts). After more damage than a cluster must survive,
 // partitions may instead stop and report the damage. A run is bounded in simulated time and in events. The
-// same plan always gives the same result and hash.
+// same plan always gives the same result and hash. Features add their traffic and checks through the hooks of
+// features/feature.ts.
 
 import { metadataKey } from '@quorate/node/storage/log/log-entry'
-import { timersLevel } from '@quorate/protocol/private'
 import { SimulatedCluster, type Trace } from '../../simulator/cluster/cluster.ts'
 import { Damages } from '../../simulator/cluster/damage.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
@@ -13,21 +13,16 @@ import { Faults } from '../faults/faults.ts'
 import { type Bridge, bridgeOf, shardsWaiting, staysAway } from '../faults/healing.ts'
 import { isChange, MembershipFaults } from '../faults/membership.ts'
 import { Operator } from '../faults/operator.ts'
-import { SimulatedBackups } from '../features/backup-run.ts'
-import { CombinedTraffic } from '../features/combined-traffic.ts'
-import { CompactionTraffic } from '../features/compaction-traffic.ts'
-import { CoreTraffic } from '../features/core-traffic.ts'
-import { GroupTraffic } from '../features/group-traffic.ts'
-import { GrowthTraffic } from '../features/growth-traffic.ts'
-import { HeldTraffic } from '../features/held-traffic.ts'
-import { KafkaRun } from '../features/kafka-run.ts'
-import { MistakeRun } from '../features/mistake-run.ts'
-import { RemadeTopics } from '../features/remade-topics.ts'
-import { TimerTraffic, timersStartMs } from '../features/timer-traffic.ts'
-import { TimestampSearches } from '../features/timestamp-searches.ts'
-import { TopicChurn } from '../features/topic-churn.ts'
-import { UserTraffic } from '../features/user-traffic.ts'
-import { ZoneChecks } from '../features/zone-checks.ts'
+import { allFeatures } from '../features/all-features.ts'
+import type {
+  Feature,
+  FeatureHooks,
+  FeatureList,
+  OrderedHook,
+  Phase,
+  RunStep,
+} from '../features/feature.ts'
+import type { PublishedCounters } from '../features/published-counters.ts'
 import { TopicUnderTest } from '../workloads/topic-under-test.ts'
 import { Workload } from '../workloads/workload.ts'
 import { FinalChecks, settleMs } from './final-checks.ts'
@@ -35,9 +30,8 @@ import { QuietDay } from './quiet-day.ts'
 import type { RunResult } from './run-result.ts'
 import { TableLimits } from './table-limits.ts'
 
-/** The time limits of the phases without faults. A cluster that exceeds one has a liveness bug. */
+/** The time limit of each step in which the cluster forms. A cluster that exceeds it has a liveness bug. */
 const formMs = 60_000
-const coreMs = 30_000
 /**
  * The time within which probes must close a stream whose other end has gone. NATS needs 5 s to give up a machine that
  * is silent or cut off, and a probe may be 1 s away both before and after that.
@@ -51,16 +45,17 @@ const reportWaitMs = 15_000
 const violationsMax = 10
 
 export function runPlan(plan: Plan, trace?: Trace): RunResult {
+  return runWithFeatures(plan, allFeatures, trace)
+}
+
+export function runWithFeatures(plan: Plan, features: FeatureList, trace?: Trace): RunResult {
   const tables = new TableLimits(plan.tables)
   try {
-    return new Run(plan, tables, trace).run()
+    return new Run(plan, features, tables, trace).run()
   } finally {
     tables.restore()
   }
 }
-
-/** A phase of the run, with the violation to report if it returns false. */
-type Phase = readonly [name: string, phase: () => boolean]
 
 class Run {
   readonly #plan: Plan
@@ -69,30 +64,19 @@ class Run {
   readonly #damages: Damages
   readonly #faults: Faults
   readonly #workload: Workload
-  readonly #groups: GroupTraffic
-  readonly #held: HeldTraffic | undefined
-  readonly #combined: CombinedTraffic | undefined
-  readonly #users: UserTraffic | undefined
-  readonly #timers: TimerTraffic | undefined
-  readonly #kafka: KafkaRun | undefined
-  readonly #growth: GrowthTraffic | undefined
-  readonly #compaction: CompactionTraffic | undefined
-  readonly #zones: ZoneChecks | undefined
-  readonly #backups: SimulatedBackups | undefined
-  readonly #searches: TimestampSearches | undefined
-  readonly #churn: TopicChurn
-  readonly #remade: RemadeTopics
+  /** The hooks of the features that take part in the run, in the order of their list. */
+  readonly #features = new Map<Feature, FeatureHooks>()
+  readonly #first: FeatureList['first']
   readonly #day: QuietDay
-  readonly #core: CoreTraffic
   readonly #membership: MembershipFaults
   readonly #operator: Operator
   readonly #topic: TopicUnderTest
   readonly #violations: string[] = []
   readonly #checks: FinalChecks
-  #mistake: MistakeRun | undefined
+  #startMs = 0
   #healedAtMs = 0
 
-  constructor(plan: Plan, tables: TableLimits, trace: Trace | undefined) {
+  constructor(plan: Plan, features: FeatureList, tables: TableLimits, trace: Trace | undefined) {
     this.#tables = tables
     this.#plan = plan
     this.#cluster = new SimulatedCluster(plan, trace)
@@ -101,40 +85,16 @@ class Run {
     this.#topic = new TopicUnderTest(this.#cluster, this.#workload.reader)
     this.#membership = new MembershipFaults(this.#cluster, this.#damages, this.#workload.reader)
     this.#operator = new Operator(this.#cluster, this.#damages.atlas, this.#membership)
-    this.#groups = new GroupTraffic(this.#cluster, this.#workload)
-    this.#held = plan.held && new HeldTraffic(this.#cluster, this.#workload)
-    this.#combined = plan.combined && new CombinedTraffic(this.#cluster, this.#workload)
+    this.#first = features.first
+    for (const feature of features.all) this.#add(feature)
     this.#faults = new Faults(
       this.#cluster,
       this.#damages,
       this.#membership,
       this.#workload,
-      this.#groups,
-      this.#held?.sideTopic,
-      this.#combined,
+      this.#hooks(),
     )
-    const { leaving } = this.#membership
-    const isLost = (node: string) => this.#damages.atlas.out.has(node)
-    this.#users = plan.users && new UserTraffic(this.#cluster, plan.users, { leaving, isLost })
-    this.#timers = plan.timers && new TimerTraffic(this.#cluster, this.#workload)
-    this.#kafka = plan.kafka && new KafkaRun(this.#cluster, plan.kafka, this.#workload)
-    this.#growth = plan.growth && new GrowthTraffic(this.#cluster, plan.growth, this.#workload)
-    this.#compaction =
-      plan.compaction && new CompactionTraffic(this.#cluster, plan.compaction, this.#workload)
-    this.#zones = plan.zones && new ZoneChecks(this.#cluster, this.#workload)
-    this.#backups =
-      plan.backup &&
-      new SimulatedBackups(this.#cluster, plan.backup, {
-        kafka: this.#kafka,
-        compaction: this.#compaction,
-      })
-    const { searchEveryMs } = plan.workload
-    if (searchEveryMs !== undefined)
-      this.#searches = new TimestampSearches(this.#cluster, this.#workload, searchEveryMs)
-    this.#churn = new TopicChurn(this.#cluster, this.#workload)
-    this.#remade = new RemadeTopics(this.#cluster)
     this.#day = new QuietDay(this.#cluster, this.#workload.reader, this.#topic)
-    this.#core = new CoreTraffic(this.#cluster)
     this.#checks = new FinalChecks(
       this.#cluster,
       this.#damages,
@@ -158,6 +118,37 @@ class Run {
     return this.#result()
   }
 
+  #add(feature: Feature): void {
+    const hooks = feature({
+      plan: this.#plan,
+      cluster: this.#cluster,
+      workload: this.#workload,
+      damages: this.#damages,
+      leaving: this.#membership.leaving,
+      earlier: this.#hooks(),
+      finishUpgrade: () => this.#finishUpgrade(),
+      startNodesFor: (isNeeded) =>
+        [...this.#waiting()].some(isNeeded) && this.#callBack(() => true, 0),
+    })
+    if (hooks === undefined) return
+    this.#features.set(feature, hooks)
+    this.#cluster.attach(hooks)
+    this.#startMs = Math.max(this.#startMs, hooks.startMs ?? 0)
+  }
+
+  /** Returns the hooks of all features in the run. Pass the name of a hook that has an order of its own. */
+  #hooks(name?: OrderedHook): FeatureHooks[] {
+    const first = (name && this.#first?.[name]) ?? []
+    const ordered = new Set([...first, ...this.#features.keys()])
+    return [...ordered].flatMap((feature) => this.#features.get(feature) ?? [])
+  }
+
+  #areFeaturesReadyFor(step: RunStep): boolean {
+    for (const hooks of this.#features.values())
+      if (hooks.isReadyFor?.(step) === false) return false
+    return true
+  }
+
   #runPhases(): void {
     const first: readonly Phase[] = [
       ['the cluster does not form', () => this.#form()],
@@ -168,10 +159,10 @@ class Run {
     this.#noteUndecidable()
     if (this.#damages.beyond.length > 0) this.#passBeyond()
     else this.#passWithin()
-    this.#violations.push(...this.#cluster.violations, ...(this.#timers?.check() ?? []))
-    if (this.#backups !== undefined && this.#violations.length === 0)
-      this.#violations.push(...this.#backups.finish(this.#damages.beyond.length === 0))
-    this.#makeMistake()
+    this.#violations.push(...this.#cluster.violations)
+    for (const hooks of this.#hooks()) this.#violations.push(...(hooks.check?.() ?? []))
+    for (const hooks of this.#hooks())
+      if (this.#violations.length === 0) this.#violations.push(...(hooks.conclude?.() ?? []))
   }
 
   /** Counts the damage as more than a cluster must survive if a torn write stays undecidable with all nodes running. */
@@ -181,22 +172,7 @@ class Run {
     this.#damages.beyond.push(...this.#damages.undecidable())
   }
 
-  /** Ends the run with an operator's mistake. Its checks assume that all nodes run, and that no disk is damaged. */
-  #makeMistake(): void {
-    const { mistake } = this.#plan
-    const harm = this.#violations.length + this.#damages.done.length + this.#cluster.away.size
-    if (mistake === undefined || harm > 0) return
-    this.#mistake = new MistakeRun(this.#cluster, mistake)
-    this.#violations.push(...this.#mistake.run(this.#workload.sends))
-  }
-
   #passWithin(): void {
-    const held = this.#held
-    const ofGroups: Phase = ['groups do not settle after healing', () => this.#settleGroups()]
-    const ofTimers: Phase = ['timers do not settle after healing', () => this.#settleTimers()]
-    const ofKafka: Phase = ['Kafka clients do not finish', () => this.#finishKafka()]
-    const ofCompaction: Phase = ['the compacted topic', () => this.#compaction?.finish() ?? true]
-    const ofZones: Phase = ['rebalancing does not spread over the zones', () => this.#spread()]
     const phases: readonly Phase[] = [
       [
         'partitions take no writes after healing',
@@ -207,28 +183,16 @@ class Run {
         'the cluster does not become healthy after healing',
         () => this.#checks.becomeHealthy(this.#membership, () => this.#startMoveTargets()),
       ],
-      ...(this.#zones ? [ofZones] : []),
-      ...(this.#kafka ? [ofKafka] : []),
-      ...((this.#plan.groups ?? this.#combined) ? [ofGroups] : []),
-      ...(held
-        ? [['held records do not settle after healing', () => held.settleAll()] as const]
-        : []),
-      ...(this.#timers ? [ofTimers] : []),
-      ...(this.#growth ? [['the growing topic', () => this.#finishGrowth()] as const] : []),
-      ...(this.#compaction ? [ofCompaction] : []),
-      ['nodes do not agree on the users after healing', () => this.#users?.allAgree() ?? true],
-      ['core messages are lost after healing', () => this.#core.everythingArrives(coreMs)],
+      ...this.#hooks('finish').flatMap(({ finish }) => (finish ? [finish] : [])),
       ['replicas do not become equal after healing', () => this.#checks.becomeEqual()],
       // Retention waits for lagging replicas. Let it finish before everything is read back.
       ['', () => this.#checks.letRetentionEnd()],
       ['replicas do not become equal after retention', () => this.#checks.becomeEqual()],
       ['not everything can be read back after healing', () => this.#checks.readBack()],
-      ['searches by timestamp do not finish', () => this.#searches?.finish() ?? true],
-      ['topics cannot be listed after healing', () => this.#checks.listTopics(this.#churn)],
     ]
     if (!this.#pass(phases)) return
-    if (held?.isAllRead() === false)
-      this.#violations.push('readers do not receive all released records')
+    // The history and the disks are checked even if one of these phases fails, because they may show the cause.
+    this.#pass(this.#hooks().flatMap(({ afterReadBack }) => (afterReadBack ? [afterReadBack] : [])))
     this.#checks.checkHistory()
     this.#checks.checkDisks()
     this.#passQuietDay()
@@ -273,31 +237,6 @@ class Run {
     this.#faults.healAll(this.#cluster.away)
   }
 
-  /** Checks the spread over zones, unless a node stays down. Nothing can move to such a node. */
-  #spread(): boolean {
-    const isWhole = [...this.#cluster.away].every((node) => this.#membership.leaving.has(node))
-    return !isWhole || this.#zones?.spread() !== false
-  }
-
-  #settleGroups(): boolean {
-    let open = this.#combined?.finish() ?? this.#groups.settleAll()
-    if (open.length > 0 && this.#deadLettersNeedUpgrade() && this.#finishUpgrade())
-      open = this.#groups.settleAll()
-    this.#violations.push(...open)
-    return open.length === 0
-  }
-
-  /** Returns true if the groups have processed all records, but the feature level is too low for a dead-letter queue. */
-  #deadLettersNeedUpgrade(): boolean {
-    const { groups, violated } = this.#cluster
-    if (violated || this.#plan.groups === undefined) return false
-    return !groups.canMoveDeadLetters && groups.ledger.unsettled().length === 0
-  }
-
-  /**
-   * Starts or replaces the absent nodes, because the feature level rises only while all nodes are connected. Returns
-   * true if any were absent and the cluster is healthy with them.
-   */
   #finishUpgrade(): boolean {
     const absent = [...this.#cluster.away].filter((node) => !this.#membership.leaving.has(node))
     if (absent.length === 0) return false
@@ -305,26 +244,6 @@ class Run {
     this.#restart(absent, ['the feature level'])
     for (const node of lost) this.#membership.bringBack(this.#cluster.node(node))
     return this.#checks.becomeHealthy(this.#membership)
-  }
-
-  /** Lets the Kafka clients finish. The absent nodes are started only if `$kafka` reports that it waits for one of them. */
-  #finishKafka(): boolean {
-    const { kafka } = this.#cluster
-    const isWaiting = () => [...this.#waiting()].some((shard) => kafka.isCoordinatorShard(shard))
-    return this.#kafka?.finish(() => isWaiting() && this.#callBack(() => true, 0)) ?? true
-  }
-
-  #finishGrowth(): boolean {
-    const wrong = this.#growth?.finish() ?? []
-    this.#violations.push(...wrong)
-    return wrong.length === 0
-  }
-
-  #settleTimers(): boolean {
-    if (!this.#cluster.timers.hasReached(timersLevel)) this.#finishUpgrade()
-    const wrong = this.#timers!.finish()
-    this.#violations.push(...wrong)
-    return wrong.length === 0
   }
 
   /**
@@ -361,9 +280,10 @@ class Run {
   #pass(phases: readonly Phase[]): boolean {
     for (const [name, phase] of phases) {
       this.#cluster.trace('phase', { name })
-      const done = phase()
-      this.#violations.push(...this.#cluster.violations, ...this.#core.violations)
-      if (!done && this.#violations.length === 0) this.#violations.push(name)
+      const outcome = phase()
+      if (typeof outcome !== 'boolean') this.#violations.push(...outcome)
+      this.#violations.push(...this.#cluster.violations)
+      if (outcome === false && this.#violations.length === 0) this.#violations.push(name)
       if (this.#violations.length > 0) return false
     }
     return true
@@ -371,63 +291,36 @@ class Run {
 
   #form(): boolean {
     const { partitions } = this.#plan.workload
-    if (this.#timers) this.#cluster.simulation.runUntil(timersStartMs)
+    if (this.#startMs > 0) this.#cluster.simulation.runUntil(this.#startMs)
     this.#cluster.start()
     this.#workload.connect()
     const { clients, reader } = this.#workload
     // The condition runs after every event, so this list is built outside it.
     const everybody = [...clients, reader]
     const connected = () =>
-      everybody.every((client) => client.connected) && this.#zones?.isFormed !== false
+      everybody.every((client) => client.connected) && this.#areFeaturesReadyFor('topic')
     if (!this.#cluster.waitUntil(connected, formMs)) return false
     this.#topic.create()
-    this.#held?.sideTopic.create()
+    for (const hooks of this.#hooks()) hooks.createTopics?.()
     const all = Array.from({ length: partitions }, (_, partition) => partition)
     const led = () =>
       this.#cluster.topic !== undefined &&
-      this.#cluster.groups.haveLevel &&
-      this.#cluster.held.haveLevel &&
-      this.#held?.sideTopic.idle !== false &&
+      this.#areFeaturesReadyFor('traffic') &&
       all.every((partition) => this.#cluster.leaderOf(partition) !== undefined)
-    if (!this.#cluster.waitUntil(led, formMs) || this.#kafka?.prepare() === false) return false
-    if (this.#growth?.prepare() === false || this.#compaction?.prepare() === false) return false
-    return (this.#timers?.createTopic() ?? true) && (this.#combined?.createTopics() ?? true)
+    if (!this.#cluster.waitUntil(led, formMs)) return false
+    return this.#hooks('prepare').every((hooks) => hooks.prepare?.() ?? true)
   }
 
   #underFaults(): boolean {
     const { durationMs } = this.#plan.workload
     this.#faults.schedule(this.#plan.steps)
     this.#workload.start()
-    this.#groups.start()
-    this.#held?.start()
-    this.#combined?.start()
-    this.#users?.start()
-    this.#timers?.start()
-    this.#kafka?.start()
-    this.#growth?.start()
-    this.#compaction?.start()
-    this.#zones?.start()
-    this.#backups?.start()
-    this.#searches?.start()
-    this.#churn.start()
-    this.#remade.start()
+    for (const hooks of this.#hooks()) hooks.start?.()
     if (this.#plan.settings.calendarSpeed !== undefined) this.#day.begin()
-    this.#core.start()
     if (this.#plan.steps.some(({ fault }) => isChange(fault))) this.#topic.follow()
     this.#cluster.waitUntil(() => false, durationMs)
-    this.#backups?.stop()
+    for (const hooks of this.#hooks('stop')) hooks.stop?.()
     this.#workload.stopSending()
-    this.#held?.stop()
-    this.#combined?.stop()
-    this.#users?.stop()
-    this.#timers?.stop()
-    this.#kafka?.stop()
-    this.#growth?.stop()
-    this.#compaction?.stop()
-    this.#searches?.stop()
-    this.#churn.stop()
-    this.#remade.stop()
-    this.#core.stop()
     return true
   }
 
@@ -441,16 +334,11 @@ class Run {
     this.#violations.push(...lasting.map((what) => `after healing ${what}`))
     this.#cluster.probes.stop()
     this.#tables.healed()
-    // Enforce the time limits for held records now, unless a damaged or absent node could still delay the
-    // cluster. In that case they apply only once the cluster is healthy.
-    if (away.size + this.#damages.done.length === 0) this.#held?.beginBounds()
+    for (const hooks of this.#hooks()) hooks.healed?.()
     this.#closeOrphans()
     const { deliveryTimeoutMs } = this.#plan.settings
     const settled = () =>
-      this.#workload.unsettled === 0 &&
-      this.#churn.idle &&
-      this.#remade.idle &&
-      this.#membership.idle
+      this.#workload.unsettled === 0 && this.#areFeaturesReadyFor('checks') && this.#membership.idle
     const withinMs = deliveryTimeoutMs + settleMs
     if (this.#cluster.waitUntil(settled, withinMs)) return true
     return this.#waiting().has(metadataKey) && this.#callBack(settled, withinMs)
@@ -537,11 +425,15 @@ class Run {
     const { simulation, network, nodes, roles, copies, exits, probes } = this.#cluster
     const disks = nodes.map(({ disk }) => disk.counters)
     const count = (outcome: string) => sends.filter((send) => send.outcome === outcome).length
+    const counters: PublishedCounters = Object.assign(
+      {},
+      ...this.#hooks().map((hooks) => hooks.counters?.()),
+    )
     const violations = [...new Set(this.#violations)]
     return {
       violations: violations.slice(0, violationsMax),
       hash: simulation.hash,
-      simulatedMs: simulation.nowMs - (this.#timers ? timersStartMs : 0),
+      simulatedMs: simulation.nowMs - this.#startMs,
       events: simulation.events,
       acked: count('acked'),
       unknown: count('unknown'),
@@ -563,21 +455,8 @@ class Run {
       copiesChecked: copies.checked,
       exits,
       coverage: probes.coverage,
-      churned: this.#churn.done,
-      coreDelivered: this.#core.delivered,
       retired: [...starts.values()].reduce((sum, start) => sum + start, 0),
-      ...(this.#plan.groups === undefined ? {} : { groups: this.#cluster.groups.ledger.counts }),
-      ...(this.#held === undefined ? {} : { held: this.#cluster.held.ledger.counts }),
-      ...(this.#combined && { combined: this.#cluster.combined.ledger.tally }),
-      ...(this.#users && { users: this.#users.ledger.tally }),
-      ...(this.#timers && { timers: this.#cluster.timers.history.tally }),
-      ...(this.#zones && { zoneOutages: this.#zones.survived }),
-      ...(this.#backups && { backup: this.#backups.tally }),
-      ...(this.#kafka && { kafka: this.#kafka.tally }),
-      ...(this.#growth && { growth: this.#growth.tally }),
-      ...(this.#compaction && { compaction: this.#compaction.tally }),
-      ...(this.#searches && { searches: this.#searches.checked }),
-      ...(this.#mistake && { mistake: this.#mistake.tally }),
+      ...counters,
       ...(this.#cluster.fabric && { fabric: this.#cluster.fabric.tally }),
       history,
     }

@@ -2,7 +2,6 @@
 // much happened, so that the totals show whether the runs proved anything. A run counts only if it was long
 // enough, acknowledged enough records, and had at least one fault take effect.
 
-import type { GroupLedger } from '../../simulator/checkers/group-ledger.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import type { DamageName } from '../../simulator/cluster/damage.ts'
 import type { Coverage } from '../../simulator/cluster/simulated-probes.ts'
@@ -11,8 +10,9 @@ import type { HistoryRecorder } from '../../simulator/history/recorder.ts'
 import type { FaultName } from '../../simulator/plan/fault-table.ts'
 import { type ProbeName, probeNames } from '../../simulator/plan/probe-table.ts'
 import type { MembershipChange } from '../faults/membership.ts'
+import type { PublishedCounters } from '../features/published-counters.ts'
 
-export interface RunResult {
+export interface RunResult extends PublishedCounters {
   /** The violations that were found. The list is empty if the run passed. */
   readonly violations: readonly string[]
   /** The hash of the run. The same fault plan on the same code always gives the same hash. */
@@ -54,41 +54,10 @@ export interface RunResult {
    * the simulation force an unusual but legal decision.
    */
   readonly coverage: Coverage
-  /** How many requests to create or delete a topic got a definite answer during the traffic. */
-  readonly churned: number
-  /** How many core NATS messages plain subscribers received. */
-  readonly coreDelivered: number
   /** How many records retention deleted. */
   readonly retired: number
-  /** In a fault plan with groups, how many group events of each kind, such as deliveries, were checked. */
-  readonly groups?: Readonly<GroupLedger['counts']>
-  /** In a fault plan with held records, how many changes and answers of each kind were checked. */
-  readonly held?: Readonly<Record<string, number>>
-  /**
-   * In a combined plan, how many times each feature took effect, and how many records were handled, expired
-   * and so on.
-   */
-  readonly combined?: Readonly<Record<string, number>>
-  /** In a fault plan with users, how many changes of each kind were confirmed, and how many logins were judged. */
-  readonly users?: Readonly<Record<string, number>>
-  /** In a fault plan with timers, how many calls of each kind had each outcome, and how many records fired. */
-  readonly timers?: Readonly<Record<string, number>>
-  /** In a fault plan with backups, how many backups, recoveries and restores of each kind were checked. */
-  readonly backup?: Readonly<Record<string, number>>
-  /** In a fault plan with Kafka clients, the number of responses by API and error, and of events such as restarts. */
-  readonly kafka?: Readonly<Record<string, number>>
-  /** In a fault plan with a growing topic, the number of additions, of sends by outcome, and of checked records. */
-  readonly growth?: Readonly<Record<string, number>>
-  /** In a fault plan with a compacted topic, the number of passes, of removed records, of reads and of recoveries. */
-  readonly compaction?: Readonly<Record<string, number>>
-  /** In a fault plan with a mistake, how many directories were replaced, and what came of that. */
-  readonly mistake?: Readonly<Record<string, number>>
   /** In a fault plan with a fabric, how many messages, slow consumers, ends of streams and checked bytes there were. */
   readonly fabric?: Readonly<Record<string, number>>
-  /** In a fault plan with zones, in how many outages of a zone every partition was seen to take a write. */
-  readonly zoneOutages?: number
-  /** In a fault plan with searches by timestamp, how many answers were compared with the log. */
-  readonly searches?: number
   readonly history: HistoryRecorder
 }
 
@@ -127,6 +96,12 @@ export function faultsOf(result: RunSummary): Record<string, number> {
   return Object.fromEntries(named)
 }
 
+/** The fields of a result that `Totals` leaves out, or adds up under other names. */
+const notSummedByName: ReadonlySet<string> = new Set<keyof RunResult>([
+  ...(['violations', 'hash', 'history', 'coverage', 'coreDelivered', 'simulatedMs'] as const),
+  ...(['applied', 'network', 'disks', 'damages', 'changes', 'recoveries'] as const),
+])
+
 export class Totals {
   runs = 0
   counted = 0
@@ -139,39 +114,15 @@ export class Totals {
     this.runs += 1
     if (counts(result)) this.counted += 1
     if (result.acked === 0) this.zeroAcks += 1
-    const { acked, unknown, notApplied, retired, churned, elections, copiesChecked, exits } = result
-    const { simulatedMs, events, away, stopped, recoveries, beyond, lost } = result
-    const plain = {
-      acked,
-      unknown,
-      notApplied,
-      retired,
-      churned,
-      elections,
-      copiesChecked,
-      exits,
-      beyond,
-      away,
-      stopped,
-      lost,
-      events,
-    }
-    this.#add('', { simulatedSeconds: simulatedMs / 1000, ...plain })
+    this.#add('', { simulatedSeconds: result.simulatedMs / 1000 })
     this.#add('', faultsOf(result))
-    this.#add('', recoveries)
-    this.#add('groups ', result.groups ?? {})
-    this.#add('held ', result.held ?? {})
-    this.#add('combined ', result.combined ?? {})
-    this.#add('users ', result.users ?? {})
-    this.#add('timers ', result.timers ?? {})
-    this.#add('backup ', result.backup ?? {})
-    this.#add('kafka ', result.kafka ?? {})
-    this.#add('compaction ', result.compaction ?? {})
-    this.#add('growth ', result.growth ?? {})
-    this.#add('mistake ', result.mistake ?? {})
-    this.#add('fabric ', result.fabric ?? {})
-    if (result.zoneOutages !== undefined) this.#add('', { zoneOutages: result.zoneOutages })
-    if (result.searches !== undefined) this.#add('', { searches: result.searches })
+    this.#add('', result.recoveries)
+    // These fields include the counters of all features.
+    for (const [name, value] of Object.entries(result)) {
+      if (notSummedByName.has(name)) continue
+      if (typeof value === 'number') this.#add('', { [name]: value })
+      else this.#add(`${name} `, value as Record<string, number>)
+    }
     for (const name of Object.keys(result.coverage)) {
       this.#seeds.set(name, (this.#seeds.get(name) ?? 0) + 1)
     }

@@ -5,6 +5,7 @@
 
 import { decodeBatch, type OffsetsReply, type QuorateError } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { HeldWitness } from '../../simulator/cluster/held-witness.ts'
 import type { PolledRecord, ReadPosition } from '../../simulator/history/event.ts'
 import { HistoryRecorder } from '../../simulator/history/recorder.ts'
 import { makeValue, valueMark } from '../../simulator/history/values.ts'
@@ -354,7 +355,8 @@ export class Workload {
     done: ReadingDone,
   ): void {
     const { history } = this
-    const { simulation, plan, held, topic } = this.#cluster
+    const { simulation, plan, topic } = this.#cluster
+    const held = this.#cluster.witness(HeldWitness)
     const plainOf = plan.held && held.ledger.reading(topic!.id)
     const offsets = new Map<number, number>()
     for (const { partition, offset } of positions) {

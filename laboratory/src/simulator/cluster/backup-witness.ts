@@ -6,9 +6,9 @@ import { markScopeOf } from '@quorate/node/handlers/consumers/join'
 import { shardKey } from '@quorate/node/storage/log/log-entry'
 import { backupLevel } from '@quorate/protocol/private'
 import { CommitHistory, type HistoryPoint } from '../checkers/commit-history.ts'
-import type { SimulatedCluster } from './cluster.ts'
+import type { ClusterWitness, SimulatedCluster } from './cluster.ts'
 
-export class BackupWitness {
+export class BackupWitness implements ClusterWitness {
   readonly history = new CommitHistory()
   readonly #cluster: SimulatedCluster
   /** The context of each node's latest process. */
@@ -37,6 +37,12 @@ export class BackupWitness {
         other?.applied(shard, entry)
       },
     }
+  }
+
+  logged(event: string, fields: object): void {
+    if (event !== 'raft.leader-elected') return
+    const { group: shard, term } = fields as { group: string; term: number }
+    this.history.issue(`terms of ${shard}`, term)
   }
 
   /** Brings the history up to date with the metadata of all nodes, and returns the current moment. */

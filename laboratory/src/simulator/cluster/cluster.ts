@@ -1,15 +1,13 @@
 // A whole simulated cluster on one event queue: the nodes with their disks, one network, and the
-// names of the clients that will join. The files beside this one are its parts and the witnesses
-// that observe its nodes. The subfolders build on it: workloads/ sends and consumes, faults/ breaks
-// things, and harness/ runs a fault plan from start to end.
+// names of the clients that will join. The files beside this one are its parts, and the witnesses
+// with which features observe its nodes. self-test/harness/ runs a fault plan on it from start to end.
 
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
 import type { ByteNetwork } from '@quorate/client/testing'
 import { ownerLogin } from '@quorate/node/access/owner'
-import type { NodeEnvironment, NodeOptions } from '@quorate/node/config/node-environment'
+import type { NodeEnvironment, NodeOptions, Witness } from '@quorate/node/config/node-environment'
 import type { MeshLimits } from '@quorate/node/mesh/limits'
 import { ProvokedFailure } from '@quorate/node/observe/background-work'
-import { keyBytesMax } from '@quorate/node/partition/intake/key-capacity'
 import { type Disk, DiskError } from '@quorate/node/storage/disk/disk'
 import { type ClusterPlan, newPlan } from '@quorate/node/storage/folder/plan'
 import { metadataKey, shardKey } from '@quorate/node/storage/log/log-entry'
@@ -26,21 +24,12 @@ import { nodeCountOf, type Plan, type PlanSettings } from '../plan/plan.ts'
 import { limitsOf, type PlanLimitName, type PlanLimits } from '../plan/plan-limits.ts'
 import { zoneOfNode } from '../plan/plan-zones.ts'
 import type { TargetShard } from '../plan/target-grammar.ts'
-import { BackupWitness } from './backup-witness.ts'
-import { CombinedWitness } from './combined-witness.ts'
-import { CompactionWitness } from './compaction-witness.ts'
 import { ClusterFabric } from './fabric.ts'
-import { GroupWitness } from './group-witness.ts'
-import { GrowthWitness } from './growth-witness.ts'
-import { HeldWitness } from './held-witness.ts'
-import { KafkaWitness } from './kafka-witness.ts'
 import { plannedMemory } from './planned-memory.ts'
 import { dataFolder, type NodeDependencies, SimulatedNode } from './simulated-node.ts'
 import { SimulatedProbes } from './simulated-probes.ts'
 import type { Aim } from './targets.ts'
-import { TimerWitness } from './timer-witness.ts'
 import { tracedEnvironment } from './traced-environment.ts'
-import { ZoneWitness } from './zone-witness.ts'
 
 /** Receives every notable event of a run, for people who want to inspect that run. */
 export type Trace = (atMs: number, event: string, fields: object) => void
@@ -69,6 +58,26 @@ export interface ClusterOrigin {
   /** Completes the plan of an empty cluster. */
   plan(empty: ClusterPlan): ClusterPlan
   format(disk: Disk, plan: ClusterPlan, node: string): void
+}
+
+/** Observes the nodes of one cluster for a feature, and changes nothing. */
+export interface ClusterWitness {
+  /**
+   * Returns the observer of one node process. `other` is the observer of the witnesses that were attached before this
+   * one. It must be told everything, except what this witness hides from their checkers.
+   */
+  of(node: string, other: Witness | undefined): Witness
+  /** Called for each event that a node logs. */
+  logged?(event: string, fields: object): void
+  /** The violations that the witness has found so far. The first one ends the run. */
+  readonly violations?: readonly string[]
+}
+
+/** What a feature adds to the nodes of a cluster. */
+export interface ClusterAddition {
+  readonly witness?: ClusterWitness | undefined
+  /** Returns options for the node with this position in `nodes`. It is called whenever that node starts. */
+  nodeOptions?(number: number): Partial<NodeOptions>
 }
 
 const emptyOrigin: ClusterOrigin = {
@@ -128,15 +137,6 @@ export class SimulatedCluster implements Aim {
   readonly roles = new Roles()
   readonly copies: SyncedQuorum
   readonly ledger: LogLedger
-  readonly groups: GroupWitness = new GroupWitness(this)
-  readonly held: HeldWitness
-  readonly combined: CombinedWitness
-  readonly timers: TimerWitness = new TimerWitness(this)
-  readonly backups: BackupWitness = new BackupWitness(this)
-  readonly growth: GrowthWitness = new GrowthWitness(() => this.simulation.nowMs)
-  readonly compaction: CompactionWitness = new CompactionWitness()
-  readonly kafka: KafkaWitness = new KafkaWitness()
-  readonly zones: ZoneWitness = new ZoneWitness()
   /** Descriptions of failures that a correct node or client never has. Each counts as a violation. */
   readonly alarms: string[] = []
   /** How many node processes have exited on their own. */
@@ -175,12 +175,13 @@ export class SimulatedCluster implements Aim {
   topic: { readonly id: number; readonly members: readonly (readonly string[])[] } | undefined
   readonly clusterPlan: ClusterPlan
   readonly #trace: Trace | undefined
+  readonly #additions: ClusterAddition[] = []
+  /** The witnesses that have been asked for, by their class. */
+  readonly #witnesses = new Map<unknown, ClusterWitness>()
 
   constructor(plan: Plan, trace?: Trace, origin: ClusterOrigin = emptyOrigin) {
     this.plan = plan
     this.#trace = trace
-    this.held = new HeldWitness(this)
-    this.combined = new CombinedWitness(this)
     this.simulation = new Simulation(plan.seed, {
       maxEvents: eventsMax,
       maxEventsPerMoment: eventsPerMomentMax,
@@ -215,6 +216,20 @@ export class SimulatedCluster implements Aim {
 
   get nodeNames(): readonly string[] {
     return this.nodes.map(({ name }) => name)
+  }
+
+  /** Adds a feature's witness and options to all nodes. Call it before the nodes start. */
+  attach(addition: ClusterAddition): void {
+    this.#additions.push(addition)
+  }
+
+  /**
+   * Returns this cluster's only instance of a class of witness. It observes nothing unless it has been attached, so one
+   * feature can consult the witness of another without knowing whether that one takes part.
+   */
+  witness<Instance extends ClusterWitness>(Class: new (cluster: this) => Instance): Instance {
+    if (!this.#witnesses.has(Class)) this.#witnesses.set(Class, new Class(this))
+    return this.#witnesses.get(Class) as Instance
   }
 
   /** Adds a machine with an empty disk. It cannot run until it is formatted. */
@@ -289,19 +304,18 @@ export class SimulatedCluster implements Aim {
 
   /** The violations that were found while the cluster ran. */
   get violations(): readonly string[] {
-    const ledgers = [this.groups, this.held, this.combined].map(({ ledger }) => ledger)
-    const judges = [this.copies, this.ledger, this.roles, ...ledgers]
-    const ofStreams = this.fabric?.ledger.violations ?? []
-    return [...ofStreams, ...judges.flatMap(({ violations }) => violations), ...this.alarms]
+    const judges = [this.fabric?.ledger, this.copies, this.ledger, this.roles]
+    const all = [...judges, ...this.#additions.map(({ witness }) => witness)]
+    return [...all.flatMap((judge) => judge?.violations ?? []), ...this.alarms]
   }
 
   get violated(): boolean {
     const { alarms, roles, copies, ledger } = this
     // This runs after every event, so it avoids building the list of violations.
     const seen = roles.violations.length + copies.violations.length + ledger.violations.length
-    const judged = this.groups.ledger.violations.length + this.held.ledger.violations.length
     const ofStreams = this.fabric?.ledger.violations.length ?? 0
-    return seen + judged + ofStreams + this.combined.ledger.violations.length + alarms.length > 0
+    if (seen + ofStreams + alarms.length > 0) return true
+    return this.#additions.some(({ witness }) => witness?.violations?.length)
   }
 
   /** Whether the run is being traced. */
@@ -377,14 +391,8 @@ export class SimulatedCluster implements Aim {
    * tracing if that is on.
    */
   #environment(node: string, given: NodeEnvironment): NodeEnvironment {
-    const { held, groups, combined, timers, backup, kafka } = this.plan
-    const first = (held ? this.held : groups ? this.groups : combined && this.combined)?.of(node)
-    const grown = this.plan.growth ? this.growth.of(first) : first
-    const compacted = this.plan.compaction ? this.compaction.of(grown) : grown
-    const second = timers ? this.timers.of(node, compacted) : compacted
-    const third = backup ? this.backups.of(node, second) : second
-    const zoned = this.plan.zones ? this.zones.of(node, third) : third
-    const witness = kafka ? this.kafka.of(node, zoned) : zoned
+    let witness: Witness | undefined
+    for (const each of this.#additions) witness = each.witness?.of(node, witness) ?? witness
     const memoryMeter = plannedMemory(this, node)
     const added = { ...(witness && { witness }), ...(memoryMeter && { memoryMeter }) }
     const environment = { ...given, ...this.fabric?.node(node), ...added }
@@ -394,20 +402,17 @@ export class SimulatedCluster implements Aim {
   }
 
   #dependencies(number: number): NodeDependencies {
-    const { settings, zones, held } = this.plan
+    const { settings, zones } = this.plan
     return {
       simulation: this.simulation,
       network: this.network,
       probe: (node) => this.probes.of(node),
       options: () => ({
         ...nodeOptions(settings),
-        ...(held?.nodeKeysMax && {
-          memory: { idempotencyKeyBytes: (number + 1) * held.nodeKeysMax * keyBytesMax },
-        }),
-        ...this.combined.levelOptions,
         isStrict: this.isStrict,
         ...(this.plan.kafka && { kafka: { listen: this.nodes[number]!.kafkaAddress } }),
         ...(zones && !zones.asMachines && { zone: `z${zoneOfNode(zones, number)}` }),
+        ...this.#addedOptions(number),
       }),
       opened: (disk) => {
         this.copies.opened(disk, `${dataFolder}/wal`)
@@ -422,16 +427,19 @@ export class SimulatedCluster implements Aim {
     }
   }
 
+  #addedOptions(number: number): Partial<NodeOptions> {
+    return Object.assign({}, ...this.#additions.map((each) => each.nodeOptions?.(number)))
+  }
+
   #logged(node: string, level: string, event: string, fields: object): void {
     this.trace(event, { node, ...fields })
     this.simulation.note(`${node} ${event} ${hashedTextOf(fields)}`)
-    this.compaction.logged(event, fields)
+    for (const { witness } of this.#additions) witness?.logged?.(event, fields)
     if (event === 'raft.leader-elected') {
       const { group: shard, term } = fields as { group: string; term: number }
       this.openWaits.byGroup.delete(shard)
       this.openWaits.ofChanges.delete(shard)
       this.ledger.elected(node, shard, term)
-      if (this.plan.backup) this.backups.history.issue(`terms of ${shard}`, term)
       this.roles.observe({ group: shard, term, node, atMs: this.simulation.nowMs })
     }
     if (Object.hasOwn(this.recoveries, event)) {

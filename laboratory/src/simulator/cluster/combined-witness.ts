@@ -4,10 +4,9 @@
 // node's progress.
 
 import { simulatedEpochMs } from '@quorate/actors/testing'
-import type { NodeOptions, Witness } from '@quorate/node/config/node-environment'
+import type { Witness } from '@quorate/node/config/node-environment'
 import type { WireReply, WireRequest } from '@quorate/node/doors/nats/wire'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
-import { backlogLevel } from '@quorate/node/limits/level'
 import type { MetadataMachine } from '@quorate/node/metadata/machine'
 import { offsetsOf } from '@quorate/node/partition/cursors/offset-set'
 import type { CursorChange } from '@quorate/node/partition/parts/cursor-entry'
@@ -36,8 +35,9 @@ import { MemberHistory } from '../checkers/member-history.ts'
 import { topicName } from '../plan/plan.ts'
 import { groupNameOf } from '../plan/plan-consumers.ts'
 import { forwardTopicOf } from '../plan/plan-features.ts'
-import type { SimulatedCluster } from './cluster.ts'
+import type { ClusterWitness, SimulatedCluster } from './cluster.ts'
 import { contentOf } from './group-witness.ts'
+import { KafkaWitness } from './kafka-witness.ts'
 
 /** The state of one send, which is identified by its value. */
 export interface CombinedSend {
@@ -69,15 +69,14 @@ interface WatchedLog extends CommittedPartition {
 
 const decoder = new TextDecoder()
 
-export class CombinedWitness {
+export class CombinedWitness implements ClusterWitness {
   readonly ledger: EndLedger
+  readonly violations: readonly string[]
   readonly groups: readonly PlannedGroup[]
   /** All sends, by value. */
   readonly sent = new Map<string, CombinedSend>()
   /** The watched logs, by shard key. */
   readonly logs = new Map<string, WatchedLog>()
-  /** Nodes that start before this time are limited to feature level 5, as if they ran an older version. */
-  upgradeMs: number
   readonly #cluster: SimulatedCluster
   /** The context of each node's latest process. */
   readonly #nodes = new Map<string, NodeContext>()
@@ -93,8 +92,8 @@ export class CombinedWitness {
   constructor(cluster: SimulatedCluster) {
     const { combined, unsettled } = cluster.plan
     this.#cluster = cluster
-    this.upgradeMs = combined?.upgradeAtMs ? Infinity : 0
     this.ledger = new EndLedger(unsettled === 'expire')
+    this.violations = this.ledger.violations
     this.groups = (combined?.groups ?? []).map((plan, number) => ({
       plan,
       name: groupNameOf(number),
@@ -102,12 +101,6 @@ export class CombinedWitness {
       asked: new Set(),
       deliveriesMs: [],
     }))
-  }
-
-  /** The options that limit the feature level of a node that starts now. */
-  get levelOptions(): Pick<NodeOptions, 'levelMax'> {
-    const isHeld = this.#cluster.simulation.nowMs < this.upgradeMs
-    return isHeld ? { levelMax: backlogLevel } : {}
   }
 
   /** The metadata of the node that has applied the most entries. */
@@ -149,7 +142,7 @@ export class CombinedWitness {
         return (request) => handler(this.#seenThrough(request))
       },
       applied: (shard, entry) => {
-        if (this.#cluster.kafka.hasKafkaTransactions(shard)) return
+        if (this.#cluster.witness(KafkaWitness).hasKafkaTransactions(shard)) return
         const log = this.logs.get(shardKey(shard)) ?? this.#newLog(shard)
         if (log !== undefined && entry.index > log.index) this.#committed(log, entry)
       },

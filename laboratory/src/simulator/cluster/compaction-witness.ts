@@ -7,8 +7,9 @@ import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { shardKey } from '@quorate/node/storage/log/log-entry'
 import { decodeTransactRequest } from '@quorate/protocol'
 import { type TableLedger, tableStepOf } from '../checkers/table-ledger.ts'
+import type { ClusterWitness } from './cluster.ts'
 
-export class CompactionWitness {
+export class CompactionWitness implements ClusterWitness {
   /** The id of the compacted topic, once it exists. */
   topicId: number | undefined
   /** The ledger gets each entry when the first node applies it. Entries are not checked while it is undefined. */
@@ -17,7 +18,7 @@ export class CompactionWitness {
   onEvent: ((event: string) => void) | undefined
 
   /** Returns the observer of one node process. It passes what concerns other topics on to `other`. */
-  of(other: Witness | undefined): Witness {
+  of(_node: string, other: Witness | undefined): Witness {
     return {
       serving: (context, handler) => {
         const observed = other?.serving(context, handler) ?? handler

@@ -31,7 +31,8 @@ import {
 import type { LeaseName, StoredRecord } from '../checkers/group-account.ts'
 import { type GroupEntry, GroupLedger } from '../checkers/group-ledger.ts'
 import { groupNameOf, passingValue } from '../plan/plan-consumers.ts'
-import type { SimulatedCluster } from './cluster.ts'
+import type { ClusterWitness, SimulatedCluster } from './cluster.ts'
+import { KafkaWitness } from './kafka-witness.ts'
 import { PlainWatch, SessionWatch, type WatchedNode } from './lease-watch.ts'
 
 /** One process of a node. */
@@ -43,8 +44,9 @@ interface Watched {
   isCheckDue: boolean
 }
 
-export class GroupWitness {
+export class GroupWitness implements ClusterWitness {
   readonly ledger = new GroupLedger()
+  readonly violations = this.ledger.violations
   readonly #cluster: SimulatedCluster
   /** The latest process of each node. */
   readonly #watched = new Map<string, Watched>()
@@ -151,7 +153,7 @@ export class GroupWitness {
     for (const change of meaning.changes ?? []) {
       this.#cluster.trace('call.cursor', { partition, term: entry.term, ...change })
     }
-    const { kafka } = this.#cluster
+    const kafka = this.#cluster.witness(KafkaWitness)
     const changes = meaning.changes?.filter(({ groupId }) => !kafka.isKafkaGroup(groupId)) ?? []
     this.ledger.committed(partition, { ...meaning, changes })
     this.#checkSoon(watched)
@@ -200,7 +202,7 @@ export class GroupWitness {
     simulation.at(simulation.nowMs, eventClass.fault, () => {
       watched.isCheckDue = false
       for (const led of watched.context.groups.allLed()) {
-        if (this.#cluster.kafka.isKafkaGroup(led.group.id)) continue
+        if (this.#cluster.witness(KafkaWitness).isKafkaGroup(led.group.id)) continue
         const last = this.#applied.get(led.partition)
         if (last?.term !== led.term || last.index !== watched.applied.get(led.partition)) continue
         this.ledger.described(led.group.id, led.state())

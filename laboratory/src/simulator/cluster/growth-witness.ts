@@ -13,6 +13,7 @@ import {
   headerNames,
   joinChunks,
 } from '@quorate/protocol'
+import type { ClusterWitness, SimulatedCluster } from './cluster.ts'
 
 export interface GrownRecord {
   readonly partition: number
@@ -26,23 +27,23 @@ export const grownValuePrefix = 'grown '
 
 const decoder = new TextDecoder()
 
-export class GrowthWitness {
+export class GrowthWitness implements ClusterWitness {
   /** The id of the growing topic, once it exists. */
   topicId: number | undefined
   /** The records in the order in which the first node applied them. */
   readonly records: GrownRecord[] = []
   /** The times at which nodes have handed the topic's records to members, in ascending order. */
   readonly deliveriesMs: number[] = []
-  readonly #nowMs: () => number
+  readonly #cluster: SimulatedCluster
   /** For each partition, the index of the last entry that any node has applied. */
   readonly #last = new Map<number, number>()
 
-  constructor(nowMs: () => number) {
-    this.#nowMs = nowMs
+  constructor(cluster: SimulatedCluster) {
+    this.#cluster = cluster
   }
 
   /** Returns the observer of one node process. It passes what concerns other topics on to `other`. */
-  of(other: Witness | undefined): Witness {
+  of(_node: string, other: Witness | undefined): Witness {
     return {
       serving: (context, handler) => {
         const observed = other?.serving(context, handler) ?? handler
@@ -69,7 +70,7 @@ export class GrowthWitness {
       const isRefused = reply.headers?.[headerNames.error] !== undefined
       for (const { record } of isRefused ? [] : decodeTakeReply(joinChunks(reply.payload)).records)
         if (decoder.decode(record.value ?? undefined).startsWith(grownValuePrefix))
-          this.deliveriesMs.push(this.#nowMs())
+          this.deliveriesMs.push(this.#cluster.simulation.nowMs)
       request.respond(reply)
     }
     return { ...request, respond }

@@ -18,13 +18,16 @@ import {
 } from '@quorate/protocol'
 import { type HeldTerms, heldMark } from '../checkers/held-account.ts'
 import { HeldLedger } from '../checkers/held-ledger.ts'
-import type { SimulatedCluster } from './cluster.ts'
+import type { ClusterWitness, SimulatedCluster } from './cluster.ts'
+import { KafkaWitness } from './kafka-witness.ts'
+import { TimerWitness } from './timer-witness.ts'
 
 /** Delayed records must be released within 50 ms of their due time only if a commit takes at most this long. */
 const quickCommitMs = 20
 
-export class HeldWitness {
+export class HeldWitness implements ClusterWitness {
   readonly ledger: HeldLedger
+  readonly violations: readonly string[]
   readonly #cluster: SimulatedCluster
   /** The context of each node's latest process. */
   readonly #nodes = new Map<string, NodeContext>()
@@ -41,17 +44,15 @@ export class HeldWitness {
       isUndisturbed: steps.length === 0 && provoke === 'none' && isQuick,
       hasOutput: ({ mark, offset }) =>
         every > 0 && offset % every === 0 && !mark.startsWith(heldMark),
-      isKafkaGroup: (groupId) => cluster.kafka.isKafkaGroup(groupId),
+      isKafkaGroup: (groupId) => cluster.witness(KafkaWitness).isKafkaGroup(groupId),
       isGone: (topicId) => this.#isGone(topicId),
     }
     this.#cluster = cluster
     this.ledger = new HeldLedger(terms, (event, fields) => cluster.trace(`call.${event}`, fields))
+    this.violations = this.ledger.violations
   }
 
-  /**
-   * Whether all nodes have the feature level for held records. It is always true in a fault plan
-   * without held records.
-   */
+  /** Whether all nodes have the feature level for held records. */
   get haveLevel(): boolean {
     for (const { cluster } of this.#nodes.values()) if (!cluster.level.has(heldLevel)) return false
     return true
@@ -89,7 +90,8 @@ export class HeldWitness {
       },
       applied: (shard, entry) => {
         terms.set(shardKey(shard), entry.term)
-        if (!this.#cluster.kafka.hasKafkaTransactions(shard)) this.ledger.applied(shard, entry)
+        if (!this.#cluster.witness(KafkaWitness).hasKafkaTransactions(shard))
+          this.ledger.applied(shard, entry)
       },
     }
   }
@@ -110,8 +112,8 @@ export class HeldWitness {
   #transacted(request: WireRequest, reply: WireReply): void {
     const { topicId, partition, operations } = decodeTransactRequest(request.payload)
     const shard = { topicId: topicIndexOf(topicId), partition }
-    if (shard.topicId === this.#cluster.timers.topicId) return
-    if (this.#cluster.kafka.hasKafkaTransactions(shard)) return
+    if (shard.topicId === this.#cluster.witness(TimerWitness).topicId) return
+    if (this.#cluster.witness(KafkaWitness).hasKafkaTransactions(shard)) return
     for (const [at, result] of decodeTransactReply(joinChunks(reply.payload)).results.entries()) {
       if (typeof result === 'string') this.ledger.answered(shard, operations[at]!, result)
     }
@@ -119,7 +121,7 @@ export class HeldWitness {
 
   #polled(reply: WireReply, terms: ReadonlyMap<string, number>): void {
     for (const { shard, id, attempt } of decodeChecksReply(joinChunks(reply.payload))!.checks) {
-      if (parseShardKey(shard).topicId === this.#cluster.timers.topicId) continue
+      if (parseShardKey(shard).topicId === this.#cluster.witness(TimerWitness).topicId) continue
       this.ledger.checked(parseShardKey(shard), id, attempt, terms.get(shard) ?? 0)
     }
   }

@@ -5,8 +5,9 @@ import type { Witness } from '@quorate/node/config/node-environment'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
 import { kafkaTopicOf } from '@quorate/node/metadata/kafka-groups'
 import { type LogEntry, type ShardId, shardKey } from '@quorate/node/storage/log/log-entry'
+import type { ClusterWitness } from './cluster.ts'
 
-export class KafkaWitness {
+export class KafkaWitness implements ClusterWitness {
   /** The id of the transactional producers' topic, once it exists. */
   transactionTopicId: number | undefined
   /** If set, it is called whenever any node applies an entry. */

@@ -11,11 +11,11 @@ import { decodeBatch } from '@quorate/protocol'
 import { timersLevel } from '@quorate/protocol/private'
 import { type Setting, TimerHistory } from '../checkers/timer-history.ts'
 import { valueMark } from '../history/values.ts'
-import type { SimulatedCluster } from './cluster.ts'
+import type { ClusterWitness, SimulatedCluster } from './cluster.ts'
 
 const decoder = new TextDecoder()
 
-export class TimerWitness {
+export class TimerWitness implements ClusterWitness {
   readonly history = new TimerHistory(() => this.trueMs)
   /** The id of the timers' topic, once it exists. */
   topicId: number | undefined

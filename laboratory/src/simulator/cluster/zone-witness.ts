@@ -2,8 +2,9 @@
 // the zones, because it also lists zones that the metadata does not have yet.
 import type { Witness } from '@quorate/node/config/node-environment'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
+import type { ClusterWitness } from './cluster.ts'
 
-export class ZoneWitness {
+export class ZoneWitness implements ClusterWitness {
   /** The context of each node's latest process. */
   readonly #nodes = new Map<string, NodeContext>()
 

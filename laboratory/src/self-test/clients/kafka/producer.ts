@@ -6,6 +6,7 @@
 
 import { all, sleep, type Task } from '@quorate/node/scheduling/task'
 import { type Chunks, chunksOf, encodeBatch } from '@quorate/protocol'
+import { BackupWitness } from '../../../simulator/cluster/backup-witness.ts'
 import { makeValue } from '../../../simulator/history/values.ts'
 import { topicName } from '../../../simulator/plan/plan.ts'
 import {
@@ -88,7 +89,7 @@ export class SimulatedKafkaProducer {
   /** Continues at a restored cluster, with the same producer id and sequence numbers. */
   resume(client: SimulatedKafkaClient): void {
     this.#client = client
-    client.stage.cluster.backups.history.keptProducerIds.add(this.#producerId)
+    client.stage.cluster.witness(BackupWitness).history.keptProducerIds.add(this.#producerId)
     for (const { partition } of this.#lanes) this.#restored.add(partition)
     client.run(this.#produce())
   }
