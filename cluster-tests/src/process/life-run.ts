@@ -14,6 +14,7 @@ import {
   RecordedLoad,
   RecordedReader,
 } from 'quorate/laboratory'
+import { RemadeName } from '../../../laboratory/src/self-test/processes/soak-churn.ts'
 import {
   deletedFilesOpen,
   memoryArguments,
@@ -22,7 +23,6 @@ import {
   trashOf,
   usageOf,
 } from './node-usage.ts'
-import { RemadeName } from './remade-name.ts'
 
 /** The events that happen to nodes. `move` is listed twice to make it twice as frequent. */
 const events = ['terminate', 'move', 'kill', 'move', 'replace', 'rebalance'] as const

@@ -1,8 +1,8 @@
 // Damage to real files, of every kind, between SIGKILL and restart, while the other nodes carry the
 // load. The tests mostly wait, for starts, repairs and leaders, so they run side by side.
 import { expect, test } from 'vitest'
-import { DamageRun, type FileDamage } from '../../../src/process/damage-run.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
+import { DamageRun, type FileDamage } from '../../support/damaged-cluster.ts'
 
 /** One after the other, on one node after the other. */
 const healing: readonly (readonly FileDamage[])[] = [
