@@ -12,7 +12,6 @@ import { mutantsChaos, mutantsUsage } from './mutants/mutants-chaos.ts'
 import { ordersChaos, ordersUsage } from './orders/orders-chaos.ts'
 import { backlogChaos, backlogUsage } from './process/backlog-chaos.ts'
 import { lettersChaos, lettersUsage } from './process/letters-chaos.ts'
-import { lifeChaos, lifeUsage } from './process/life-chaos.ts'
 import { membershipChaos, membershipUsage } from './process/membership-chaos.ts'
 import { processesChaos, processesUsage } from './process/processes-chaos.ts'
 import { storageChaos, storageUsage } from './process/storage-chaos.ts'
@@ -25,7 +24,6 @@ const ownRuns: Readonly<Record<string, (commandLine: readonly string[]) => Promi
   'dead-letters': lettersChaos,
   backlog: backlogChaos,
   doctor: doctorChaos,
-  life: lifeChaos,
   orders: ordersChaos,
   accounts: accountsChaos,
   mutants: mutantsChaos,
@@ -51,7 +49,6 @@ if (run === undefined) {
       lettersUsage,
       backlogUsage,
       doctorUsage,
-      lifeUsage,
       ordersUsage,
       accountsUsage,
       processesUsage,

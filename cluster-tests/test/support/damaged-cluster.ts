@@ -1,16 +1,18 @@
-// Damages the files of one or two nodes between SIGKILL and restart, under load. A node must repair
-// itself from its peers. If it has lost every copy of a file that no peer has (identity, manifest,
-// secret), it must exit with an error that names the files, and returns through `cluster
-// replace-node`. In the end no acknowledged record may be missing and no file damaged.
+// A real cluster under load, in which a test damages chosen files between SIGKILL and restart. Unlike `quorate chaos run`,
+// it can damage several files and nodes at once, and replaces a node that refuses to start. In the end no acknowledged
+// record may be missing and no file damaged.
 import { keyedRandom, type Random } from '@quorate/actors'
 import type { Client } from '@quorate/client'
+import {
+  equalReplicas,
+  hasCheckedItself,
+} from '@quorate/laboratory/self-test/processes/cluster-checks'
 import type { LocalNode } from 'quorate/laboratory'
 import {
   complete,
   type Damage,
   type DamagedRange,
   damageFile,
-  differences,
   type FileKind,
   filesOfKind,
   PlannedCluster,
@@ -30,7 +32,7 @@ export interface DamageTarget {
   readonly files: readonly FileDamage[]
 }
 
-export interface DamageRunReport {
+export interface DamageOutcome {
   readonly node: string
   readonly ranges: readonly DamagedRange[]
   readonly outcome: 'ready' | 'ended'
@@ -50,7 +52,7 @@ const leadTimeoutMs = 60_000
 /** Makes a node scrub its files one second after it starts, instead of after a minute. */
 const checkedAtOnce = { QUORATE_SCRUB_CYCLE_MS: '1000' }
 
-export class DamageRun {
+export class DamagedCluster {
   readonly #cluster: PlannedCluster
   readonly #client: Client
   readonly #load: RecordedLoad
@@ -68,13 +70,13 @@ export class DamageRun {
   }
 
   /** Resolves when every node has files of every kind. */
-  static async start(seed: number): Promise<DamageRun> {
+  static async start(seed: number): Promise<DamagedCluster> {
     const cluster = await PlannedCluster.start()
     try {
       const client = await cluster.connect()
       await client.admin.createTopic('orders', { partitions, replicas: 3 })
       await client.admin.createTopic('bulk', { partitions: 2, replicas: 3, segmentBytes })
-      const run = new DamageRun(cluster, client, seed)
+      const run = new DamagedCluster(cluster, client, seed)
       await run.#fill()
       return run
     } catch (error) {
@@ -84,7 +86,7 @@ export class DamageRun {
   }
 
   /** Kills these nodes at the same time, damages their files, and brings them back. */
-  async damage(damages: readonly DamageTarget[]): Promise<DamageRunReport[]> {
+  async damage(damages: readonly DamageTarget[]): Promise<DamageOutcome[]> {
     const nodes = damages.map(({ node }) => this.#cluster.node(node))
     for (const node of nodes) node.signal('SIGKILL')
     await Promise.all(nodes.map((node) => node.ended()))
@@ -138,11 +140,8 @@ export class DamageRun {
   async finish(): Promise<string[]> {
     await this.#load.stop()
     const problems = [...(await this.#load.problems()), ...(await this.#bulk.problems())]
-    for (const topic of ['orders', 'bulk']) {
-      await this.#cluster.waitUntil(`all replicas of ${topic} are equal`, async () => {
-        return differences(await this.#cluster.describe(this.#client, topic), 3).length === 0
-      })
-    }
+    for (const topic of ['orders', 'bulk'])
+      await equalReplicas(this.#cluster, this.#client, topic, 3)
     const toBeChecked = [...this.#toBeChecked].map((id) => this.#cluster.node(id))
     await Promise.all(toBeChecked.map((node) => this.#check(node)))
     await this.#cluster.stopNodes()
@@ -177,12 +176,10 @@ export class DamageRun {
   /** Restarts the node, and waits until it has scrubbed its files and repaired all entries. */
   async #check(node: LocalNode): Promise<void> {
     await node.kill('SIGTERM')
+    const sinceMs = Date.now()
     node.start({ ...node.environment, ...checkedAtOnce })
     await this.#cluster.ready(node)
-    const isChecked = async () => {
-      const cycles = (await node.metric('quorate_scrub_cycles_total')) ?? 0
-      return cycles > 0 && (await node.metric('quorate_storage_missing_entries')) === 0
-    }
+    const isChecked = () => hasCheckedItself(node, sinceMs)
     await this.#cluster.waitUntil(`${node.id} has checked its files`, isChecked, {
       timeoutMs: 30_000,
     })

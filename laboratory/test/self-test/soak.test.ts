@@ -1,12 +1,16 @@
 // Tests that the checkers of a soak test find each kind of violation, and that its fault plans keep one node running.
-import { expect, test } from 'vitest'
+import { closeSync, mkdirSync, openSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
 import { type FaultWord, faultWords } from '../../src/self-test/processes/applicable-faults.ts'
 import { drawSoakPlan } from '../../src/self-test/processes/draw-process-plan.ts'
+import { temporaryFolder } from '../../src/self-test/processes/local-cluster.ts'
 import {
   CallTally,
   DeliveryLedger,
   LastValueLedger,
 } from '../../src/self-test/processes/soak-ledgers.ts'
+import { leftoversOf, loggedFailures } from '../../src/self-test/processes/soak-leftovers.ts'
 import { growthOf, soakUsageOf, usagePlots } from '../../src/self-test/processes/soak-usage.ts'
 import { plotSection } from '../../src/simulator/report/plots.ts'
 
@@ -100,6 +104,37 @@ test('a node without samples fails a soak test', () => {
     'n2: memoryMiB could not be measured for a quarter of the run',
   )
 })
+
+test('a surplus replica, a file in the trash and an open deleted file each fail a soak test', () => {
+  const data = temporaryFolder('leftovers')
+  onTestFinished(() => rmSync(data, { recursive: true }))
+  const node = { id: 'n1', pid: process.pid, data }
+  for (const name of ['0-0.1', '1-0.1']) mkdirSync(join(data, 'groups', name), { recursive: true })
+  expect(leftoversOf(node, 2)).toEqual([])
+  expect(leftoversOf(node, 1)).toEqual([expect.stringContaining('1-0.1')])
+
+  mkdirSync(join(data, 'trash'))
+  const path = join(data, 'trash', 'segment')
+  const file = openSync(path, 'w')
+  onTestFinished(() => closeSync(file))
+  expect(leftoversOf(node, 2)).toEqual(['n1 has not removed segment'])
+  rmSync(path)
+  expect(leftoversOf(node, 2)).toHaveLength(process.platform === 'linux' ? 1 : 0)
+})
+
+test.each([
+  [{ event: 'handler.failed' }, true, 1],
+  [{ event: 'partition.halted' }, false, 1],
+  [{ event: 'storage.damaged' }, false, 1],
+  [{ event: 'storage.damaged' }, true, 0],
+  [{ event: 'storage.damaged', detail: 'entries may never have been written' }, false, 0],
+  [{ event: 'raft.leader-elected' }, false, 0],
+])(
+  'the log event %o of a node with a disk fault (%s) makes %i violations',
+  (event, hadDiskFault, count) => {
+    expect(loggedFailures({ id: 'n1', events: () => [event] }, hadDiskFault)).toHaveLength(count)
+  },
+)
 
 test('a plot cuts off a spike, and states its height', () => {
   const plots = usagePlots(usageOf('latencyMs', (minute) => (minute === 60 ? 900 : 5)))

@@ -141,7 +141,7 @@ export const elsewhere: readonly Row[] = [
   },
   {
     lines:
-      /^npm run chaos -- (?:processes|storage|membership|life|mutants|group-model|held-model|accounts|orders|transfers|dead-letters|backlog|doctor)/,
+      /^npm run chaos -- (?:processes|storage|membership|mutants|group-model|held-model|accounts|orders|transfers|dead-letters|backlog|doctor)/,
     notRun: 'a long run that adds to the reports of this checkout',
   },
 ]

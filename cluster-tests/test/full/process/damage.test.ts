@@ -2,7 +2,7 @@
 // load. The tests mostly wait, for starts, repairs and leaders, so they run side by side.
 import { expect, test } from 'vitest'
 import { stoppedAfterwards } from '../../process/support.ts'
-import { DamageRun, type FileDamage } from '../../support/damaged-cluster.ts'
+import { DamagedCluster, type FileDamage } from '../../support/damaged-cluster.ts'
 
 /** One after the other, on one node after the other. */
 const healing: readonly (readonly FileDamage[])[] = [
@@ -43,7 +43,7 @@ const healing: readonly (readonly FileDamage[])[] = [
 test.concurrent('a node whose files are damaged, of any kind, comes back by itself and heals while the others carry the load, and nothing acknowledged is lost', async ({
   onTestFinished,
 }) => {
-  const run = stoppedAfterwards(await DamageRun.start(1), onTestFinished)
+  const run = stoppedAfterwards(await DamagedCluster.start(1), onTestFinished)
   for (const [index, files] of healing.entries()) {
     const [report] = await run.damage([{ node: `n${1 + (index % 3)}`, files }])
     expect(report).toMatchObject({ outcome: 'ready' })
@@ -56,7 +56,7 @@ test.concurrent('a node whose files are damaged, of any kind, comes back by itse
 test.concurrent('two nodes whose files are damaged at once in different ranges heal each other, and a bit that flipped unseen is found by a read', async ({
   onTestFinished,
 }) => {
-  const run = stoppedAfterwards(await DamageRun.start(2), onTestFinished)
+  const run = stoppedAfterwards(await DamagedCluster.start(2), onTestFinished)
   const reports = await run.damage([
     {
       node: 'n1',
@@ -87,7 +87,7 @@ test.concurrent('two nodes whose files are damaged at once in different ranges h
 test.concurrent('nodes without any copy of identity or secret end with the error that names the files, the others serve, and replace-node brings them back', async ({
   onTestFinished,
 }) => {
-  const run = stoppedAfterwards(await DamageRun.start(3), onTestFinished)
+  const run = stoppedAfterwards(await DamagedCluster.start(3), onTestFinished)
   for (const [node, kinds] of Object.entries({
     n1: ['secret', 'wal/secret'],
     n3: ['identity', 'wal/identity'],

@@ -75,7 +75,7 @@ test(
     const { soak, faults } = JSON.parse(stdout)
     expect(faults).toEqual({ kill: 1 })
     const calls = Object.values<{ succeeded: number }>(soak.calls)
-    expect(calls.filter(({ succeeded }) => succeeded > 0)).toHaveLength(7)
+    expect(calls.filter(({ succeeded }) => succeeded > 0)).toHaveLength(8)
     expect(soak.isGrowthChecked).toBe(false)
     expect(reportText(join(folder, 'run.html'))).toMatch(
       /Resident memory .* n3 early.* Open files .* Disk usage .* Mean commit latency .* Growth not checked/,

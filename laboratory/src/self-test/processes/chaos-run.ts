@@ -1,7 +1,8 @@
 // Orchestrates one chaos run on real processes. It starts a cluster behind proxies, puts it under
 // load (chaos-load.ts) and carries out a fault plan (process-faults.ts). Then it ends all faults,
 // waits for the cluster to recover, reads everything back, and checks the history, the replicas and
-// the files. A soak test adds further work (soak-load.ts), and watches the nodes' resources (soak-usage.ts).
+// the files. A soak test adds further work (soak-load.ts), watches the nodes' resources (soak-usage.ts), and checks
+// that they clean up (soak-leftovers.ts).
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { keyedRandom } from '@quorate/actors'
@@ -9,10 +10,11 @@ import type { Client } from '@quorate/client'
 import { checkHistory } from '../../simulator/checkers/check-history.ts'
 import type { HistoryRecorder } from '../../simulator/history/recorder.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
+import { faultWords } from './applicable-faults.ts'
 import type { ChaosFabric } from './chaos-fabric.ts'
 import { ChaosLoad } from './chaos-load.ts'
 import { type ChaosRunProgress, type ChaosRunReport, chaosReport } from './chaos-report.ts'
-import { complete, differences, mustBeComplete, stillDamaged } from './cluster-checks.ts'
+import { complete, equalReplicas, mustBeComplete, stillDamaged } from './cluster-checks.ts'
 import { ObservedCluster } from './cluster-view.ts'
 import { DiskFaults, SmallDisk } from './disk-faults.ts'
 import { type DamageableCluster, FileFaults } from './file-faults.ts'
@@ -24,6 +26,7 @@ import { scrape } from './node-metrics.ts'
 import { adminCredentialsIn, PlannedCluster } from './planned-cluster.ts'
 import { type AppliedFault, ProcessFaults } from './process-faults.ts'
 import { type ProcessReport, processReport } from './process-report.ts'
+import { loggedFailures, untilCleanedUp } from './soak-leftovers.ts'
 import { SoakLoad, soakRetention, soakTopics } from './soak-load.ts'
 import { growthOf, type SoakUsage, UsageSampler } from './soak-usage.ts'
 
@@ -249,7 +252,7 @@ export class ChaosRun {
   async #judge(
     cluster: PlannedCluster,
     client: Client,
-    { load, keeper, files, usage }: Parts,
+    { load, keeper, files, faults, usage }: Parts,
   ): Promise<void> {
     const problem = (error: unknown): void => void this.#problems.push(String(error))
     await complete(cluster, client, this.#topics).catch(problem)
@@ -272,15 +275,19 @@ export class ChaosRun {
     await cluster
       .waitUntil('all damage is repaired', repaired, { timeoutMs: repairTimeoutMs })
       .catch(problem)
-    const equal = async () => {
-      for (const name of this.#topics) {
-        const replicas = name === topic ? this.#options.plan.workload.replicas : 3
-        const found = differences(await cluster.describe(client, name), replicas)
-        if (found.length > 0) throw new Error(`${name}: ${found.join('\n')}`)
-      }
-      return true
+    for (const name of this.#topics) {
+      const replicas = name === topic ? this.#options.plan.workload.replicas : 3
+      await equalReplicas(cluster, client, name, replicas).catch(problem)
     }
-    await cluster.waitUntil('all replicas are equal', equal).catch(problem)
+    if (this.#options.soak) {
+      await untilCleanedUp(cluster, client, adminCredentialsIn(cluster.folder)).catch(problem)
+      const diskFaults: readonly string[] = [...faultWords.damage, ...faultWords['disk-full']]
+      const harmed = faults.struck.flatMap(({ fault, nodes }) =>
+        diskFaults.includes(fault) ? nodes : [],
+      )
+      for (const node of cluster.nodes)
+        this.#problems.push(...loggedFailures(node, harmed.includes(node.id)))
+    }
     keeper.stop()
   }
 

@@ -103,6 +103,20 @@ export function differences(topic: TopicDescription, replicas: number): string[]
   })
 }
 
+/** Resolves when each partition of a topic has this many replicas, and all are equal. Rejects with the differences. */
+export async function equalReplicas(
+  cluster: LocalCluster,
+  client: Client,
+  topic: string,
+  replicas: number,
+): Promise<void> {
+  await cluster.waitUntil(`all replicas of ${topic} are equal`, async () => {
+    const found = differences(await cluster.describe(client, topic), replicas)
+    if (found.length > 0) throw new Error(found.join('\n'))
+    return true
+  })
+}
+
 /** Returns the entries of one partition from the data directory of a stopped node. */
 export async function dumpOf(
   node: LocalNode,

@@ -1,91 +1,85 @@
-// Repeatedly creates, fills, reads and deletes a topic under one name in a real cluster, while a
-// second client keeps writing to that name. After a call with an unknown outcome it switches to
-// another name, because the call may still take effect. The laboratory's `checkRemade` checks the
-// records.
+// The topic churn of a soak test. It creates, fills, reads and deletes a topic under one name again and again, while a
+// second client keeps writing to that name. After a call with an unknown outcome it switches to another name, because the
+// call may still take effect. ../checkers/remade.ts says what a reader must find.
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Client, type Producer, QuorateError, topic } from '@quorate/client'
-import { checkRemade, type ReadOfName, type SentToName } from 'quorate/laboratory'
+import { checkRemade, type ReadOfName, type SentToName } from '../checkers/remade.ts'
+import { waitUntil } from './wait-until.ts'
 
+const prefix = 'soak-recreated-'
 const partitions = 2
 const fillRecords = 150
 const fillBytes = 4_000
 const writeEveryMs = 500
 const usedForMs = 10_000
-const pauseMs = 2_000
-const againMs = 300
-/** How long a read may be retried, because a node may lag briefly. */
-const readWithinMs = 60_000
-const alreadySo: ReadonlySet<string> = new Set(['QUORATE_TOPIC_EXISTS', 'QUORATE_UNKNOWN_TOPIC'])
+/** A read is retried for this long, because a fault may interrupt it. */
+const readOptions = { timeoutMs: 60_000, everyMs: 300 }
 
-export class RemadeName {
-  /** Topics that were read and found to be right. */
-  right = 0
-  readonly problems: string[] = []
-  readonly #slot: string
-  readonly #maker: Client
+export class SoakChurn {
+  readonly #owner: Client
   readonly #producer: Producer
-  #name: string
+  readonly #report: (problem: string) => void
+  #writing: NodeJS.Timeout | undefined
   #names = 0
   #sends = 0
   /** The records sent to the current name, except those known to be in a deleted topic. */
   #sent: SentToName[] = []
   #deletedMs = -1
 
-  constructor(slot: string, maker: Client, writer: Client) {
-    this.#slot = slot
-    this.#name = slot
-    this.#maker = maker
+  /** `owner` creates, reads and deletes the topics, and `writer` sends to them. */
+  constructor(owner: Client, writer: Client, report: (problem: string) => void) {
+    this.#owner = owner
     this.#producer = writer.producer({ deliveryTimeout: '30s' })
+    this.#report = report
   }
 
-  /** Resolves some time after the signal, when the last topic is deleted. */
-  async run(signal: AbortSignal): Promise<void> {
-    const writing = setInterval(() => this.#send(100, this.#sends % partitions), writeEveryMs)
+  startWriting(): void {
+    this.#writing = setInterval(() => this.#send(100, this.#sends % partitions), writeEveryMs)
+  }
+
+  stopWriting(): void {
+    clearInterval(this.#writing)
+  }
+
+  /** Takes one topic from its creation to its deletion. Rejects if either of them fails. */
+  async cycle(): Promise<void> {
+    const { admin } = this.#owner
+    await this.#change(
+      admin.createTopic(this.#name, { partitions, replicas: 3 }),
+      'QUORATE_TOPIC_EXISTS',
+    )
+    const madeMs = performance.now()
+    for (let each = 0; each < fillRecords; each += 1) this.#send(fillBytes, 0)
+    await pause(usedForMs)
+    await waitUntil(`${this.#name} can be read`, () => this.#check(madeMs), readOptions).catch(
+      (error: unknown) => this.#report(String(error)),
+    )
+    const askedMs = performance.now()
+    await this.#change(admin.deleteTopic(this.#name), 'QUORATE_UNKNOWN_TOPIC')
+    this.#sent = this.#sent.filter(({ settledMs }) => settledMs >= askedMs)
+    this.#deletedMs = askedMs
+    // Topics under abandoned names would look like a leak.
+    for (const { topic: name } of await admin.listTopics())
+      if (name.startsWith(prefix) && name !== this.#name) await admin.deleteTopic(name)
+  }
+
+  get #name(): string {
+    return `${prefix}${this.#names}`
+  }
+
+  /** Waits for a creation or deletion. `alreadyDone` is the error code which says that it was not necessary. */
+  async #change(call: Promise<unknown>, alreadyDone: string): Promise<void> {
     try {
-      while (!signal.aborted) {
-        if (!(await this.#change('create'))) continue
-        const madeMs = performance.now()
-        for (let each = 0; each < fillRecords; each += 1) this.#send(fillBytes, 0)
-        await pause(usedForMs)
-        await this.#look(madeMs)
-        const askedMs = performance.now()
-        if (!(await this.#change('delete'))) continue
-        this.#sent = this.#sent.filter(({ settledMs }) => settledMs >= askedMs)
-        this.#deletedMs = askedMs
-        await pause(pauseMs)
+      await call
+    } catch (error) {
+      if (error instanceof QuorateError && error.code === alreadyDone) return
+      if (!isRefusal(error)) {
+        this.#names += 1
+        this.#sent = []
+        this.#deletedMs = -1
       }
-    } finally {
-      clearInterval(writing)
+      throw error
     }
-  }
-
-  /**
-   * Creates or deletes the topic. If the outcome is unknown, abandons the name and returns false.
-   */
-  async #change(verb: 'create' | 'delete'): Promise<boolean> {
-    for (;;) {
-      try {
-        const { admin } = this.#maker
-        if (verb === 'delete') await admin.deleteTopic(this.#name)
-        else await admin.createTopic(this.#name, { partitions, replicas: 3 })
-        return true
-      } catch (error) {
-        if (!(error instanceof QuorateError)) throw error
-        if (alreadySo.has(error.code)) return true
-        if (error.outcome !== 'not-applied') {
-          this.#takeOtherName()
-          return false
-        }
-        await pause(againMs)
-      }
-    }
-  }
-
-  #takeOtherName(): void {
-    this.#names += 1
-    this.#name = `${this.#slot}.${this.#names}`
-    this.#sent = []
-    this.#deletedMs = -1
   }
 
   #send(valueBytes: number, partition: number): void {
@@ -106,41 +100,26 @@ export class RemadeName {
         Object.assign(send, place, { outcome: 'acked', settledMs: performance.now() })
       },
       (error: unknown) => {
-        const isRefused = error instanceof QuorateError && error.outcome === 'not-applied'
-        send.outcome = isRefused ? 'not-applied' : 'unknown'
+        send.outcome = isRefusal(error) ? 'not-applied' : 'unknown'
         send.settledMs = performance.now()
       },
     )
   }
 
-  /** Reads and checks the topic's current records, retrying if a node stops during the read. */
-  async #look(madeMs: number): Promise<void> {
-    const untilMs = performance.now() + readWithinMs
-    for (;;) {
-      const askedMs = performance.now()
-      try {
-        const read = await this.#readAll()
-        const [name, sent, deletedMs] = [this.#name, this.#sent, this.#deletedMs]
-        const wrong = checkRemade({ name, sent, read, madeMs, deletedMs, askedMs })
-        this.problems.push(...wrong)
-        if (wrong.length === 0) this.right += 1
-        return
-      } catch (error) {
-        if (performance.now() > untilMs) {
-          this.problems.push(`${this.#name} cannot be read: ${String(error)}`)
-          return
-        }
-        await pause(againMs)
-      }
-    }
-  }
-
-  async #readAll(): Promise<ReadOfName[]> {
+  /** Reads the topic's current records, and reports what is wrong with them. Rejects if the read fails. */
+  async #check(madeMs: number): Promise<true> {
+    const [name, askedMs] = [this.#name, performance.now()]
     const read: ReadOfName[] = []
-    const described = topic(this.#name, { codec: 'text' })
-    for await (const { value, ...at } of this.#maker.stream(described, { until: 'end' })) {
-      read.push({ value: value.trimEnd(), partition: at.partition, offset: at.offset })
-    }
-    return read
+    const records = this.#owner.stream(topic(name, { codec: 'text' }), { until: 'end' })
+    for await (const { value, partition, offset } of records)
+      read.push({ value: value.trimEnd(), partition, offset })
+    const [sent, deletedMs] = [this.#sent, this.#deletedMs]
+    for (const wrong of checkRemade({ name, sent, read, madeMs, deletedMs, askedMs }))
+      this.#report(wrong)
+    return true
   }
+}
+
+function isRefusal(error: unknown): boolean {
+  return error instanceof QuorateError && error.outcome === 'not-applied'
 }

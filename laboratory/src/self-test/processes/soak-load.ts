@@ -1,11 +1,12 @@
-// The work that a soak test adds to the load of a chaos run: transactions, timers, a compacted topic, Kafka clients and
-// backups. Native transactions and Kafka producers write orders, and a handler turns each order into a result in another
-// transaction. Timers write results directly. A native group and a Kafka group must each receive every result.
+// The work that a soak test adds to the load of a chaos run: transactions, timers, a compacted topic, Kafka clients, backups
+// and topic churn. Native transactions and Kafka producers write orders, and a handler turns each order into a result in
+// another transaction. Timers write results directly. A native group and a Kafka group must each receive every result.
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Client, connect, type Producer, topic, withTombstones } from '@quorate/client'
 import { succeed } from './command.ts'
 import type { PlannedCluster } from './planned-cluster.ts'
+import { SoakChurn } from './soak-churn.ts'
 import { SoakKafka } from './soak-kafka.ts'
 import { CallTally, DeliveryLedger, LastValueLedger } from './soak-ledgers.ts'
 
@@ -20,6 +21,7 @@ export const activities = {
   compactedWrites: { title: 'Writes to the compacted topic', pauseMs: 100, failedShareMax: 0.1 },
   kafkaBatches: { title: 'Idempotent Kafka batches', pauseMs: 4_000, failedShareMax: 0.1 },
   kafkaTransactions: { title: 'Kafka transactions', pauseMs: 4_000, failedShareMax: 0.1 },
+  recreatedTopics: { title: 'Recreated topics', pauseMs: 2_000, failedShareMax: 0.1 },
   // The pause is shorter than the retention, so that each backup can reuse files of the one before.
   backups: { title: 'Backups', pauseMs: 120_000, failedShareMax: 0 },
 } as const
@@ -55,22 +57,25 @@ export class SoakLoad {
   readonly #client: Client
   readonly #producer: Producer
   readonly #kafka: SoakKafka
+  readonly #churn: SoakChurn
   readonly #deliveries = new DeliveryLedger([groups.native, groups.kafka])
   readonly #lastValues = new LastValueLedger()
   readonly #sending = new AbortController()
   readonly #consuming = new AbortController()
   readonly #senders: Promise<void>[] = []
 
-  private constructor(cluster: PlannedCluster, credentials: string, client: Client) {
+  private constructor(cluster: PlannedCluster, credentials: string, client: Client, owner: Client) {
     this.#cluster = cluster
     this.#credentials = credentials
     this.#client = client
     this.#producer = client.producer()
     this.#kafka = new SoakKafka(cluster, credentials)
+    this.#churn = new SoakChurn(owner, client, (problem) => this.#report(problem))
   }
 
   /** Creates the topics, and a user with only the necessary grants. The cluster must be secure and serve Kafka clients. */
-  static async create(cluster: PlannedCluster, { admin }: Client): Promise<SoakLoad> {
+  static async create(cluster: PlannedCluster, owner: Client): Promise<SoakLoad> {
+    const { admin } = owner
     const shape = { partitions: 3, replicas: 3, ...soakRetention }
     await admin.createTopic(orders, shape)
     await admin.createTopic(results, shape)
@@ -80,7 +85,8 @@ export class SoakLoad {
     const grants = [...rights.flatMap((right) => [right, 'soak-*']), '--backup']
     const files = ['--plan', cluster.planFile, '--out', credentials]
     await succeed(['user', 'add', 'soak', ...grants, ...files])
-    return new SoakLoad(cluster, credentials, await connect(cluster.servers, { credentials }))
+    const client = await connect(cluster.servers, { credentials })
+    return new SoakLoad(cluster, credentials, client, owner)
   }
 
   async start(): Promise<void> {
@@ -91,6 +97,8 @@ export class SoakLoad {
     this.#repeat('compactedWrites', (tally) => this.#overwrite(tally))
     this.#repeat('kafkaBatches', (tally) => this.#produce(tally, 'batch'))
     this.#repeat('kafkaTransactions', (tally) => this.#produce(tally, 'transaction'))
+    this.#churn.startWriting()
+    this.#repeat('recreatedTopics', (tally) => tally.outcomeOf(this.#churn.cycle()))
     this.#repeat('backups', (tally) => tally.outcomeOf(this.#backUp()))
   }
 
@@ -114,6 +122,7 @@ export class SoakLoad {
   async close(): Promise<void> {
     this.#sending.abort()
     this.#consuming.abort()
+    this.#churn.stopWriting()
     await this.#client.close({ signal: AbortSignal.abort() }).catch(() => {})
   }
 
