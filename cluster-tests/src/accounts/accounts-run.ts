@@ -151,3 +151,16 @@ export class AccountsRun implements AsyncDisposable {
 async function kill(clerk: ChildProcess): Promise<void> {
   if (clerk.kill('SIGKILL')) await once(clerk, 'exit')
 }
+
+/** The books must be exact with a store, and must show duplicates without one. */
+export function problemsOf(result: AccountsResult): string[] {
+  const { way, bookings, receipts, wrongBalances } = result
+  const problems = [...result.problems]
+  if (bookings.lost !== 0) problems.push('transfers are lost')
+  if (receipts.lost !== 0 || receipts.twice !== 0) problems.push('receipts are lost or doubled')
+  if (way === 'store' && bookings.twice + wrongBalances > 0) problems.push('the books are wrong')
+  if (way === 'plain' && (bookings.twice === 0 || wrongBalances === 0)) {
+    problems.push('no double shows without a store, so these kills prove nothing')
+  }
+  return problems
+}

@@ -6,6 +6,9 @@ import { stepsOf } from './steps.ts'
 import { type Bounds, copyOf, firstWorld, type GroupWorld } from './world.ts'
 import { keyOf } from './world-key.ts'
 
+/** Each record may begin a run, and again after each fault; a token is one bit of a number. */
+export const tokensMax = 30
+
 export function groupModel(bounds: Bounds): Model<GroupWorld> {
   return {
     first: firstWorld(bounds),

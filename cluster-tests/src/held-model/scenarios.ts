@@ -1,5 +1,5 @@
 // The scenarios in which the models of transactions and half messages are searched, by name: small ones for
-// every run of the tests, and large ones for model-chaos.ts.
+// every run of the tests, and large ones for `npm run chaos -- held-model`.
 import { type Searched, search } from '../model/search.ts'
 import { type HalfClause, halfClauses } from './half-clauses.ts'
 import { halfModel } from './half-model.ts'

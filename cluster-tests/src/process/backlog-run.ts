@@ -1,5 +1,5 @@
 // A backlog with real processes: one group forwards all of it, another parks and replays all of it, while
-// nodes are killed and the calls are broken off and made again. For the test and for backlog-chaos.ts.
+// nodes are killed and the calls are broken off and made again.
 import { type Client, type SelectionOptions, type Topic, topic } from '@quorate/client'
 import { PlannedCluster } from 'quorate/laboratory'
 import { describeWithLag, untilSettled } from './workers.ts'

@@ -1,6 +1,5 @@
 // Tests dead letters with real processes. Every hundredth record fails permanently while nodes are
-// killed. The handler is then fixed, and the dead letters are replayed under more kills. Both the
-// test and letters-chaos.ts use it.
+// killed. The handler is then fixed, and the dead letters are replayed under more kills.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, type Message, topic } from '@quorate/client'
 import { PlannedCluster } from 'quorate/laboratory'

@@ -1,11 +1,14 @@
 // A cluster whose nodes change under load: nodes are added, removed and replaced by the commands an
 // operator has, and killed in between. The next change begins only when every shard has all its
 // voters caught up. It measures how long the partitions of a killed leader stood still.
+
+import { keyedRandom } from '@quorate/actors'
 import type { Client } from '@quorate/client'
 import type { LocalNode } from 'quorate/laboratory'
 import { complete, PlannedCluster, RecordedLoad } from 'quorate/laboratory'
-import type { PowerCutMode } from '../power-cut/restore.ts'
+import { type PowerCutMode, powerCutModes } from '../power-cut/restore.ts'
 import { cutPower, cuttable } from './power-cuts.ts'
+import type { RoundsReport } from './process-report.ts'
 
 export interface Kill {
   readonly node: string
@@ -22,6 +25,8 @@ export type MembershipRunStep =
 export const partitions = 6
 const topicName = 'orders'
 const flowing = 20
+const gapMedianMsMax = 500
+const gapMsMax = 2000
 
 export class MembershipRun {
   readonly kills: Kill[] = []
@@ -141,4 +146,73 @@ export class MembershipRun {
       timeoutMs: 30_000,
     })
   }
+}
+
+/**
+ * Runs rounds in which a cluster grows from 3 to 5 nodes, shrinks to 3, and has each remaining node replaced, with kills
+ * and a power cut in between. At the first failure, it keeps the data and returns false.
+ */
+export async function runMembershipRounds(report: RoundsReport, rounds: number): Promise<boolean> {
+  const first = report.nextRound
+  for (let number = first; number < first + rounds; number += 1) {
+    if (await roundFails(report, stepsOf(report.seed, number), number)) return false
+  }
+  return true
+}
+
+/** In even rounds the nodes that were added leave again, in odd ones two of the first three. */
+function stepsOf(seed: number, number: number): MembershipRunStep[] {
+  const random = keyedRandom(`${seed}/${number}`)
+  const aLeader = () => ({ partition: random.integer('partition', partitions) })
+  const kill = (): MembershipRunStep => ({ change: 'kill-leader', ...aLeader() })
+  const [leaving, staying] =
+    number % 2 === 0
+      ? [
+          ['n4', 'n5'],
+          ['n1', 'n2', 'n3'],
+        ]
+      : [
+          ['n1', 'n2'],
+          ['n3', 'n4', 'n5'],
+        ]
+  const changes: MembershipRunStep[] = [
+    { change: 'add', node: 'n4' },
+    { change: 'add', node: 'n5' },
+    { change: 'rebalance', ...aLeader() },
+    ...leaving.map((node) => ({ change: 'remove', node }) as const),
+    ...staying.map((node) => ({ change: 'replace', node }) as const),
+  ]
+  const mode = powerCutModes[random.integer('mode', powerCutModes.length)]!
+  const steps = changes.flatMap((step) => [step, kill()])
+  return steps.toSpliced(random.integer('cut', steps.length) + 1, 0, { change: 'cut-power', mode })
+}
+
+async function roundFails(
+  report: RoundsReport,
+  steps: readonly MembershipRunStep[],
+  number: number,
+): Promise<boolean> {
+  const run = await MembershipRun.start(true)
+  const beganMs = performance.now()
+  const problems: string[] = []
+  try {
+    for (const step of steps) await run.carryOut(step)
+    problems.push(...(await run.finish()), ...(await run.readWithEachStopped()))
+  } catch (error) {
+    problems.push(String(error))
+  }
+  const { medianMs, worstMs } = run.gaps()
+  if (medianMs > gapMedianMsMax) problems.push(`the median gap was ${medianMs} ms`)
+  if (worstMs > gapMsMax) problems.push(`the worst gap was ${worstMs} ms`)
+  const { acked, sent } = run.load
+  const tookMs = Math.round(performance.now() - beganMs)
+  const result = { steps, sent, acked, medianMs, worstMs, tookMs, kills: run.kills, problems }
+  report.add(number, result)
+  process.stdout.write(`${JSON.stringify({ number, ...result, steps: steps.length })}\n`)
+  if (problems.length === 0) {
+    await run.stop()
+    return false
+  }
+  process.stdout.write(`round ${number} failed, its data are in ${await run.keep()}\n`)
+  return true
 }

@@ -5,10 +5,12 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { keyedRandom } from '@quorate/actors'
 import type { Client } from '@quorate/client'
+import { equalReplicas } from '@quorate/laboratory/self-test/processes/cluster-checks'
 import type { LocalCluster } from 'quorate/laboratory'
-import { differences, PlannedCluster, RecordedLoad } from 'quorate/laboratory'
+import { PlannedCluster, RecordedLoad } from 'quorate/laboratory'
 import { type Lost, type PowerCutMode, powerCutModes } from '../power-cut/restore.ts'
 import { cutPower, cuttable, sumOf } from './power-cuts.ts'
+import type { RoundsReport } from './process-report.ts'
 
 export interface PowerCutRound {
   /** The seed that decides what each cut loses. */
@@ -35,6 +37,8 @@ const flowing = 20
 const bulk = { partitions: 2, producers: 1, everyMs: 4, valueBytes: 100_000, inFlightMax: 150 }
 const bulkRetention = { retentionBytes: 16 * 1024 * 1024, segmentBytes: 4 * 1024 * 1024 }
 const healthyTimeoutMs = 45_000
+/** A new cluster is started after this many rounds, so that reading everything back stays quick. */
+const roundsOfCluster = 10
 
 export function roundOf(seed: number, number: number): PowerCutRound {
   const roundSeed = `${seed}/${number}`
@@ -106,7 +110,8 @@ export class PowerCutRun {
     const recoveredAfterMs = Math.round(performance.now() - startedMs)
     for (const load of this.#loads) await load.stop()
     const problems = [...(await this.#loads[0].problems()), ...(await this.#loads[1].problems())]
-    for (const topic of ['orders', 'bulk']) await this.#equalReplicas(topic)
+    for (const topic of ['orders', 'bulk'])
+      await equalReplicas(this.#cluster, this.#client, topic, this.#cluster.nodes.length)
     const acked = this.#loads[0].acked + this.#loads[1].acked
     return { acked, recoveredAfterMs, lost: sumOf(losses), problems }
   }
@@ -125,11 +130,31 @@ export class PowerCutRun {
     const flows = () => this.#loads.every((load) => load.ackedSince(sinceMs) >= flowing)
     await this.#cluster.waitUntil('records flow', flows, { timeoutMs: healthyTimeoutMs })
   }
+}
 
-  async #equalReplicas(topic: string): Promise<void> {
-    await this.#cluster.waitUntil(`all replicas of ${topic} are equal`, async () => {
-      const described = await this.#cluster.describe(this.#client, topic)
-      return differences(described, this.#cluster.nodes.length).length === 0
-    })
+/** Runs rounds of power cuts. At the first failure, it keeps the data and returns false. */
+export async function runPowerCutRounds(report: RoundsReport, rounds: number): Promise<boolean> {
+  const { seed, nextRound: first } = report
+  const end = first + rounds
+  for (let next = first; next < end; next += roundsOfCluster) {
+    if (await runCluster(report, next, Math.min(end, next + roundsOfCluster))) return false
   }
+  process.stdout.write(`rounds ${first} to ${end - 1} of seed ${seed}: nothing acknowledged lost\n`)
+  return true
+}
+
+/** Runs rounds on one cluster. If one fails, it keeps the data and returns true. */
+async function runCluster(report: RoundsReport, from: number, end: number): Promise<boolean> {
+  const run = await PowerCutRun.start()
+  for (let number = from; number < end; number += 1) {
+    const plan = roundOf(report.seed, number)
+    const result = await run.round(plan).catch((error: unknown) => ({ problems: [String(error)] }))
+    report.add(number, { ...plan, ...result })
+    process.stdout.write(`${JSON.stringify({ number, ...result })}\n`)
+    if (result.problems.length === 0) continue
+    process.stdout.write(`round ${number} failed, its data are in ${await run.keep()}\n`)
+    return true
+  }
+  await run.stop()
+  return false
 }

@@ -11,12 +11,12 @@ interface Line {
 
 export class RoundsReport {
   readonly path: string
-  readonly #seed: number
+  readonly seed: number
 
   /** `name`: of the run, and of its file below cluster-tests/reports. */
   constructor(name: string, seed: number) {
     this.path = resolve(import.meta.dirname, `../../reports/${name}.jsonl`)
-    this.#seed = seed
+    this.seed = seed
   }
 
   /** Number of the first round of this seed that is not there. */
@@ -24,14 +24,14 @@ export class RoundsReport {
     if (!existsSync(this.path)) return 0
     const lines = readFileSync(this.path, 'utf8').split('\n')
     const known = lines.filter((line) => line !== '').map((line) => JSON.parse(line) as Line)
-    const rounds = known.filter(({ seed }) => seed === this.#seed).map(({ round }) => round)
+    const rounds = known.filter(({ seed }) => seed === this.seed).map(({ round }) => round)
     return Math.max(-1, ...rounds) + 1
   }
 
   add(round: number, fields: object): void {
     mkdirSync(dirname(this.path), { recursive: true })
     const at = new Date().toISOString()
-    const line = { ...fields, seed: this.#seed, round, commit, at }
+    const line = { ...fields, seed: this.seed, round, commit, at }
     appendFileSync(this.path, `${JSON.stringify(line)}\n`)
   }
 }

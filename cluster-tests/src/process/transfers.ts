@@ -1,20 +1,14 @@
-// `npm run chaos -- transfers`: tellers (teller-main.ts) book transfers over partitions while they and the
+// Tellers (teller-main.ts) book transfers over partitions while they and the
 // nodes are killed at random. At the end the books are audited (transfer-books.ts).
 import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
 import type { Client, Topic } from '@quorate/client'
-import { disownProcess, ownProcess, PlannedCluster } from 'quorate/laboratory'
+import { disownProcess, ownProcess, type PlannedCluster } from 'quorate/laboratory'
 import { audit, type BookEntry, entries, post, postings } from './transfer-books.ts'
-import { wholeNumber } from './whole-number.ts'
 import { untilSettled } from './workers.ts'
-
-export const transfersUsage = `usage: npm run chaos -- transfers [--transfers N] [--rounds N]
-  --transfers N at least so many are committed (default 10000)
-  --rounds N    in each a teller and a node are killed (default 20)`
 
 export interface TransfersResult {
   readonly booked: number
@@ -24,20 +18,6 @@ export interface TransfersResult {
 }
 
 const patience = { timeoutMs: 120_000, everyMs: 100 }
-
-export async function transfersChaos(commandLine: readonly string[]): Promise<number> {
-  const { values } = parseArgs({
-    args: [...commandLine],
-    options: { transfers: { type: 'string' }, rounds: { type: 'string' } },
-  })
-  const transfers = wholeNumber('transfers', values.transfers, 10_000)
-  const rounds = wholeNumber('rounds', values.rounds, 20)
-  if (transfers === 0 || rounds === 0) throw new Error('--transfers and --rounds are at least 1')
-  await using cluster = await PlannedCluster.start()
-  const result = await runTransfers(cluster, transfers, rounds)
-  process.stdout.write(`${JSON.stringify(result)}\n`)
-  return result.problems.length === 0 ? 0 : 1
-}
 
 export async function runTransfers(
   cluster: PlannedCluster,
