@@ -1,9 +1,7 @@
 // Runs the compacted topic of a fault plan, in the original cluster and in those that are restored from it. The topic has
 // one partition with small segments, so that passes happen during the faults. table-clients.ts has its clients.
 import { replayPartition } from '@quorate/backup/replay/replay'
-import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { shardKey } from '@quorate/node/storage/log/log-entry'
-import type { TopicSummary } from '@quorate/protocol'
 import { topicOptions } from '@quorate/protocol/private'
 import { TableLedger, type TableRules, tableStepOf } from '../../simulator/checkers/table-ledger.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
@@ -14,6 +12,7 @@ import type { BackupImage } from '../checkers/backup-image.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
 import type { Workload } from '../workloads/workload.ts'
 import type { Feature, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
+import { createOwnTopic } from './own-topic.ts'
 import { TableClients } from './table-clients.ts'
 import { TableLoaders } from './table-loaders.ts'
 
@@ -80,14 +79,9 @@ export class CompactionTraffic implements FeatureHooks {
       ...{ segmentBytes: topicOptions.segmentBytes.min, segmentMs, deleteRetentionMs },
       ...{ minCompactionLagMs: lagMs, retentionMs: retentionMs || -1 },
     }
-    const create = (): void =>
-      reader.call('create', topic, body, callOptions, () => {
-        reader.call<TopicSummary>('describe', topic, undefined, callOptions, (found) => {
-          if (found === undefined) reader.host.setTimer(create, askAgainMs)
-          else this.witness.topicId = topicIndexOf(found.topicId)
-        })
-      })
-    create()
+    createOwnTopic(reader, { topic, body }, (topicId) => {
+      this.witness.topicId = topicId
+    })
     if (!this.#cluster.waitUntil(() => this.witness.topicId !== undefined, stepMs)) return false
     if (!this.#hasGroup) return true
     let hasJoined = false

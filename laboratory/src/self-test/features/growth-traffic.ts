@@ -1,8 +1,7 @@
 // Runs the growing topic of a fault plan. Clients send keyed records and transactions, while partitions are added. A
 // stream and a group that both began at `latest` before the first send must receive every record, whatever partition it
 // is in. checkers/growth-rules.ts judges the result.
-import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
-import { partitionForKey, type QuorateError, type TopicSummary } from '@quorate/protocol'
+import { partitionForKey, type QuorateError } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { GrowthWitness, grownValuePrefix } from '../../simulator/cluster/growth-witness.ts'
 import type { PolledRecord } from '../../simulator/history/event.ts'
@@ -17,6 +16,7 @@ import { exceededRate } from '../checkers/rate-bound.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 import { takeRecords, type Workload } from '../workloads/workload.ts'
 import type { Feature, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
+import { createOwnTopic } from './own-topic.ts'
 import { timerTopicName } from './timer-senders.ts'
 import { timerPartitions } from './timer-traffic.ts'
 
@@ -76,14 +76,9 @@ class GrowthTraffic implements FeatureHooks {
       segmentBytes,
       retentionMs: -1,
     }
-    const create = (): void =>
-      reader.call('create', topic, body, callOptions, () => {
-        reader.call<TopicSummary>('describe', topic, undefined, callOptions, (found) => {
-          if (found === undefined) reader.host.setTimer(create, askAgainMs)
-          else this.witness.topicId = topicIndexOf(found.topicId)
-        })
-      })
-    create()
+    createOwnTopic(reader, { topic, body }, (topicId) => {
+      this.witness.topicId = topicId
+    })
     if (!this.#cluster.waitUntil(() => this.witness.topicId !== undefined, stepMs)) return false
     this.#stream()
     if (this.#hasGroup) this.#consume()

@@ -2,13 +2,11 @@
 // for the ends of the partitions meanwhile. checkers/kafka-transaction-ledger.ts judges what they all see.
 
 import { reportIn } from '@quorate/backup/replay/report'
-import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
 import { limits } from '@quorate/node/limits/limits'
 import { changesOf } from '@quorate/node/partition/parts/change-codec'
 import { kafkaGroups } from '@quorate/node/partition/parts/kafka-groups'
 import { sleep, type Task } from '@quorate/node/scheduling/task'
 import { EntryType, parseShardKey } from '@quorate/node/storage/log/log-entry'
-import type { TopicDescription } from '@quorate/protocol'
 import { KafkaWitness } from '../../simulator/cluster/kafka-witness.ts'
 import { losses } from '../../simulator/plan/plan-backup.ts'
 import { type PlanKafkaTransactions, transactionTopic } from '../../simulator/plan/plan-kafka.ts'
@@ -20,6 +18,7 @@ import {
   SimulatedTransactionalProducer,
 } from '../clients/kafka/transactional-producer.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
+import { createOwnTopic } from './own-topic.ts'
 
 const { name: topic, partitions } = transactionTopic
 const auditEveryMs = 300
@@ -30,7 +29,6 @@ const stableVersion = 7
 const rivalSlowdown = 4
 /** The time within which a healthy cluster must finish each step. */
 const finishMs = 120_000
-const callOptions = { deadlineMs: 5_000, repeatable: true }
 
 export class KafkaTransactionTraffic {
   readonly #stage: KafkaStage
@@ -53,7 +51,6 @@ export class KafkaTransactionTraffic {
   createTopic(): boolean {
     const { cluster } = this.#stage
     const kafka = cluster.witness(KafkaWitness)
-    const auditor = this.#process
     // The topic is compacted, so that queries for its end wait for open transactions. The records have no keys, so
     // passes must copy them all. A plan that loses a majority gets no passes, because a recovery cannot report a torn
     // transaction that is already compacted.
@@ -61,14 +58,9 @@ export class KafkaTransactionTraffic {
     const segmentMs = losesMajority ? undefined : cluster.plan.compaction?.segmentMs
     const compaction = { cleanupPolicy: 'compact', segmentMs }
     const body = { partitions, replicas: cluster.plan.workload.replicas, ...compaction }
-    const create = (): void =>
-      auditor.call('create', topic, body, callOptions, () =>
-        auditor.call<TopicDescription>('describe', topic, undefined, callOptions, (described) => {
-          if (described === undefined) auditor.host.setTimer(create, backoffMs)
-          else kafka.transactionTopicId = topicIndexOf(described.topicId)
-        }),
-      )
-    create()
+    createOwnTopic(this.#process, { topic, body, retryMs: backoffMs }, (topicId) => {
+      kafka.transactionTopicId = topicId
+    })
     kafka.onApplied = (shard, entry) => {
       if (!kafka.hasKafkaTransactions(shard)) return
       this.#ledger.applied(shard, entry)
