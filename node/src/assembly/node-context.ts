@@ -9,6 +9,7 @@ import type { ClusterView, MetadataLog, NodeContext } from '../handlers/common/c
 import { FetchStarts } from '../handlers/common/fetch-starts.ts'
 import { LongPolls } from '../handlers/common/long-polls.ts'
 import { OlderClients } from '../handlers/common/older-clients.ts'
+import { ProducerIds } from '../handlers/common/producer-ids.ts'
 import { askMetadata } from '../metadata/metadata-forwarder.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import { readUsage, topicBytesOf } from '../metrics/limit-gauges.ts'
@@ -59,6 +60,7 @@ export function createContext(parts: NodeParts, peers: Peers): NodeContext {
     longPolls: new LongPolls(),
     olderClients: new OlderClients(),
     fetchStarts: new FetchStarts(),
+    producerIds: new ProducerIds(),
     held,
     checks,
     deadLetterIndexes,

@@ -24,6 +24,7 @@ import type { LedShard, NodeContext, OwnStatus } from '../../src/handlers/common
 import { FetchStarts } from '../../src/handlers/common/fetch-starts.ts'
 import { LongPolls } from '../../src/handlers/common/long-polls.ts'
 import { OlderClients } from '../../src/handlers/common/older-clients.ts'
+import { ProducerIds } from '../../src/handlers/common/producer-ids.ts'
 import { TopicIds } from '../../src/handlers/common/topic-ids.ts'
 import { createDispatch } from '../../src/handlers/dispatch.ts'
 import { peerMethods } from '../../src/handlers/modules.ts'
@@ -85,6 +86,7 @@ export class FakeNode implements NodeContext {
   longPolls = new LongPolls()
   olderClients = new OlderClients()
   fetchStarts = new FetchStarts()
+  producerIds = new ProducerIds()
   shares = new TimeShares({ monotonicMs: () => 0, nextTurn: (run) => this.after(0, run) })
   reports = new ReportPacer({ monotonicMs: () => 0, nextTurn: (run) => this.after(0, run) })
   decoder = new BatchDecoder()

@@ -2,7 +2,6 @@
 // The command connects to each node itself, so that a backup does not load the links that carry replication.
 
 import type { BackupLogsReply } from '@quorate/protocol/private'
-import type { Caller } from '../../api/caller.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { resultOf } from '../../scheduling/task.ts'
@@ -19,8 +18,6 @@ type TopicLogs = BackupLogsReply['topics'][number]
 
 /** A connection that goes on copying is audited again after this time. */
 const auditIntervalMs = 60_000
-/** The monotonic time at which each connection's copying was last audited. */
-const auditedMs = new WeakMap<Caller, number>()
 
 /**
  * Audits that the caller copies from this node, before anything is read. A backup makes thousands of requests, so only
@@ -28,9 +25,9 @@ const auditedMs = new WeakMap<Caller, number>()
  */
 function auditCopy({ guard, host }: Context, { caller, verb }: AnyRequest): void {
   const nowMs = host.monotonicMs()
-  const lastMs = auditedMs.get(caller) ?? Number.NEGATIVE_INFINITY
+  const lastMs = caller.backupAuditedMs ?? Number.NEGATIVE_INFINITY
   if (!guard.auditsRights(caller) || nowMs - lastMs < auditIntervalMs) return
-  auditedMs.set(caller, nowMs)
+  caller.backupAuditedMs = nowMs
   guard.audit.change(caller, verb, 'backup, copy from this node', 'done')
 }
 
@@ -41,7 +38,7 @@ function* handleLogs(
   // The dispatcher audits the first page, as a change.
   if (request.body.after !== undefined) auditCopy(context, request)
   else if (context.guard.auditsRights(request.caller))
-    auditedMs.set(request.caller, context.host.monotonicMs())
+    request.caller.backupAuditedMs = context.host.monotonicMs()
   const [afterId = -1] = pageStart(request.body, 1) ?? []
   // The command concludes from a missing topic that it was deleted, so the list must be up to date.
   yield* synchronize(context)

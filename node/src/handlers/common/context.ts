@@ -42,6 +42,7 @@ import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { FetchStarts } from './fetch-starts.ts'
 import type { LongPolls } from './long-polls.ts'
 import type { OlderClients } from './older-clients.ts'
+import type { ProducerIds } from './producer-ids.ts'
 import type { TopicIds } from './topic-ids.ts'
 
 export interface NodeContext {
@@ -68,6 +69,7 @@ export interface NodeContext {
   readonly longPolls: LongPolls
   readonly olderClients: OlderClients
   readonly fetchStarts: FetchStarts
+  readonly producerIds: ProducerIds
   readonly held: NodeHolds
   readonly checks: NodeChecks
   readonly kafka: Readonly<LocalCoordinator>

@@ -12,26 +12,33 @@ import {
 } from '@quorate/protocol'
 import { onTopicId, sendLevel, timerName, timersLevel } from '@quorate/protocol/private'
 import type { AuditActor, Caller } from '../../api/caller.ts'
-import { type ApiRequest, type CallResult, invalidRequest } from '../../api/request.ts'
+import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
-import type { ProposalResult } from '../../metadata/metadata-message.ts'
-import { invariant } from '../../observe/invariants.ts'
 import type { WriteCommand } from '../../partition/interface/partition-message.ts'
 import { prepareRecurrence } from '../../partition/schedules/tick-times.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import { type Task, waitFor } from '../../scheduling/task.ts'
 import { type Authorizing, refusalOf } from '../common/authorize.ts'
-import { handlerModule, type MetadataLog, type Needs } from '../common/context.ts'
+import { handlerModule, type Needs } from '../common/context.ts'
 import { leaderHint } from '../common/leaders.ts'
 import { isDeleted } from '../common/metadata.ts'
+import type { IdRequest } from '../common/producer-ids.ts'
 import { ScheduleAudit } from '../common/schedule-audit.ts'
 import { writeRefusal } from '../common/topic-lookup.ts'
 import { shownRefusal } from '../common/visibility.ts'
 
 /** What `writeBatch` needs from the node. */
 export type WriteContext = Needs<
-  'guard' | 'shares' | 'held' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'replicas'
+  | 'guard'
+  | 'shares'
+  | 'held'
+  | 'host'
+  | 'cluster'
+  | 'metadata'
+  | 'metadataLog'
+  | 'producerIds'
+  | 'replicas'
 >
 
 type Context = WriteContext & Authorizing & Needs<'olderClients'>
@@ -204,78 +211,8 @@ function failed(item: WriteItem, error: NonNullable<WriteResult['error']>): Writ
   return { topicId, partition, error, offset: -1, duplicate: false }
 }
 
-type IdRequest = Pick<ApiRequest<'producer'>, 'respond' | 'fail'>
-
-/**
- * Hands out producer ids that have never been used before. A node allocates one block of ids at a time from the
- * metadata log. Ids that are left in the block when the node stops are never used.
- */
-class ProducerIds {
-  #next = 0
-  #end = 0
-  #waiting: IdRequest[] = []
-
-  handle(context: WriteContext, request: IdRequest): void {
-    if (this.#next < this.#end) {
-      this.#give(request)
-      return
-    }
-    this.#waiting.push(request)
-    if (this.#waiting.length === 1) this.#fetchBlock(context)
-  }
-
-  #give(request: IdRequest): void {
-    invariant(this.#next < this.#end, 'a producer id comes from an allocated block')
-    request.respond({ producerId: this.#next, epoch: 0 })
-    this.#next += 1
-  }
-
-  #fetchBlock(context: WriteContext): void {
-    const deadlineMs = context.host.monotonicMs() + limits.adminTimeoutMs
-    const command = {
-      kind: 'allocate-producer-ids' as const,
-      requestId: context.metadataLog.requestId(),
-      nodeId: context.cluster.self,
-      count: limits.producerIdBlock,
-    }
-    context.metadataLog.propose(command, deadlineMs, (outcome) => {
-      const waiting = this.#waiting
-      this.#waiting = []
-      const block = blockOf(outcome)
-      if (block instanceof QuorateError) {
-        for (const request of waiting) request.fail(block)
-        return
-      }
-      this.#next = block.firstId
-      this.#end = block.firstId + block.count
-      for (const request of waiting) this.handle(context, request)
-    })
-  }
-}
-
-function blockOf(
-  outcome: CallResult<ProposalResult>,
-): QuorateError | { firstId: number; count: number } {
-  if ('error' in outcome) return outcome.error
-  const { error, firstId, count } = outcome.value.reply
-  if (error !== undefined) return new QuorateError(error.code, error.detail)
-  // Reject an empty block of producer ids, which would cause an endless loop of allocations.
-  if (firstId === undefined || count === undefined || count < 1) {
-    return new QuorateError('QUORATE_INTERNAL', 'the metadata log allocated no producer ids')
-  }
-  return { firstId, count }
-}
-
-/**
- * The allocator of producer ids for each node. The node's `MetadataLog` is the map key, because a simulation runs
- * several nodes in one process.
- */
-const producerIds = new WeakMap<MetadataLog, ProducerIds>()
-
-function handleProducer(context: WriteContext, request: IdRequest): undefined {
-  const ids = producerIds.get(context.metadataLog) ?? new ProducerIds()
-  producerIds.set(context.metadataLog, ids)
-  ids.handle(context, request)
+export function handleProducer(context: WriteContext, request: IdRequest): undefined {
+  context.producerIds.handle(context, request)
 }
 
 export function* newProducerId(context: WriteContext): Task<number> {
