@@ -4,6 +4,7 @@
 // that the process has read. Released programs rely on that, and also on setting the expiry header themselves.
 // Two deadlines can be equal, so the program gets a warning whenever only the value can decide.
 import { expiryHeader, originHeader, type RecordHeader } from '@quorate/protocol'
+import { RecentValues } from '@quorate/protocol/private'
 import { warnOnce } from '../common/warning.io.ts'
 
 type Headers = Readonly<Record<string, unknown>>
@@ -12,7 +13,7 @@ const deadLetterPrefix = 'q-dead-'
 /** A header that only the broker sets. If a send has it, the program has copied the headers of a dead letter. */
 const deadLetterMark = 'q-dead-home'
 /**
- * The maximum length of a header value that `RecentValues` tracks. It is enough for a message id, the longest
+ * The maximum length of a header value that is tracked. It is enough for a message id, the longest
  * value that the library writes.
  */
 const valueLengthMax = 300
@@ -23,32 +24,17 @@ const decoder = new TextDecoder()
 type Source = 'read' | 'set'
 
 /**
- * Tracks the most recently seen values of one header. It keeps at least `generationSize`, and at most twice
- * as many.
+ * Returns how this process first saw a header's value. A value that has not been seen before is recorded with the
+ * given `source`.
  */
-class RecentValues {
-  #newer = new Map<string, Source>()
-  #older = new Map<string, Source>()
-
-  /**
-   * Returns how this process first saw `value`: `'read'` or `'set'`. A value that has not been seen before is
-   * recorded with the given `source`.
-   */
-  see(value: string, source: Source): Source {
-    const recent = this.#newer.get(value)
-    if (recent !== undefined) return recent
-    const first = this.#older.get(value) ?? source
-    if (value.length > valueLengthMax) return first
-    if (this.#newer.size >= generationSize) [this.#older, this.#newer] = [this.#newer, new Map()]
-    this.#newer.set(value, first)
-    return first
-  }
+function see(recent: RecentValues<Source>, value: string, source: Source): Source {
+  return value.length > valueLengthMax ? source : recent.see(value, source)
 }
 
 // The recent values of the expiry and origin headers. All clients of a process share them, because a program
 // may read with one client and send with another.
-const expiries = new RecentValues()
-const origins = new RecentValues()
+const expiries = new RecentValues<Source>(generationSize)
+const origins = new RecentValues<Source>(generationSize)
 /**
  * Maps each `headers` object that the program has read to its expiry header. Unlike `expiries`, it keeps the
  * value for as long as the program holds the object.
@@ -61,9 +47,9 @@ const expiryOfObject = new WeakMap<Headers, string>()
  */
 export function noteReadHeaders(headers: Readonly<Record<string, string>>): void {
   const { [expiryHeader]: expiry, [originHeader]: origin } = headers
-  if (origin !== undefined) origins.see(origin, 'read')
+  if (origin !== undefined) see(origins, origin, 'read')
   if (expiry === undefined) return
-  expiries.see(expiry, 'read')
+  see(expiries, expiry, 'read')
   expiryOfObject.set(headers, expiry)
 }
 
@@ -80,11 +66,11 @@ export function isPassedOn(
 ): boolean {
   if (value === null || !key.startsWith('q-')) return false
   if (key.startsWith(deadLetterPrefix)) return given[deadLetterMark] !== undefined
-  if (key === originHeader) return origins.see(decoder.decode(value), 'set') === 'read'
+  if (key === originHeader) return see(origins, decoder.decode(value), 'set') === 'read'
   if (key !== expiryHeader) return false
   const expiry = decoder.decode(value)
   if (expiryOfObject.get(given) === expiry) return true
-  const isCopy = expiries.see(expiry, 'set') === 'read'
+  const isCopy = see(expiries, expiry, 'set') === 'read'
   // A `ttl` replaces the header, so the header's source does not matter then.
   if (!hasTtl) warnOfExpiryHeader(topic, isCopy)
   return isCopy

@@ -9,6 +9,7 @@ import {
   readBatchHeader,
   sliceChunks,
 } from '@quorate/protocol'
+import { RecentValues } from '@quorate/protocol/private'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 
 /** A node remembers at least this many batches, and at most twice as many. The new batch soon follows a late copy. */
@@ -16,8 +17,7 @@ const generationBatches = 8192
 
 export class HeldContents {
   /** The checksum of each batch's records, by transaction, partition and sequence number. */
-  #newer = new Map<string, number>()
-  #older = new Map<string, number>()
+  readonly #checksums = new RecentValues<number>(generationBatches)
 
   /**
    * Notes a batch that its partition has held, or has taken for a resend. Returns false if the transaction has other
@@ -27,10 +27,6 @@ export class HeldContents {
     const key = `${transactionId} ${shardKey(shard)} ${readBatchHeader(batch).baseSequence}`
     // The header is left out, because kafkajs gives each attempt a new timestamp.
     const checksum = crc32c(sliceChunks(batch, batchHeaderBytes))
-    const held = this.#newer.get(key) ?? this.#older.get(key)
-    if (held !== undefined) return held === checksum
-    if (this.#newer.size >= generationBatches) [this.#older, this.#newer] = [this.#newer, new Map()]
-    this.#newer.set(key, checksum)
-    return true
+    return this.#checksums.see(key, checksum) === checksum
   }
 }
