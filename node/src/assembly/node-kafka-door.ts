@@ -1,10 +1,10 @@
 // Connects the Kafka door to the parts of its node, and decides when the node can serve Kafka clients.
 
 import type { Dispatch } from '../api/request.ts'
-import { adapters } from '../doors/kafka/apis/table.ts'
 import { kafkaLimitsWithin } from '../doors/kafka/limits.ts'
 import { KafkaDoor } from '../doors/kafka/listener.ts'
 import type { NodeParts } from '../duties/node-parts.ts'
+import { adapters } from '../handlers/kafka/adapters.ts'
 import { kafkaLevel } from '../limits/level.ts'
 
 type DoorParts = Pick<

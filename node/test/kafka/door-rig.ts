@@ -3,8 +3,7 @@
 
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
 import type { Caller } from '../../src/api/caller.ts'
-import type { KafkaExchange } from '../../src/doors/kafka/apis/context.ts'
-import { adapters } from '../../src/doors/kafka/apis/table.ts'
+import type { KafkaExchange } from '../../src/doors/kafka/exchange.ts'
 import type { KafkaDoorLimits } from '../../src/doors/kafka/limits.ts'
 import { KafkaDoor } from '../../src/doors/kafka/listener.ts'
 import type {
@@ -14,6 +13,7 @@ import type {
 } from '../../src/doors/kafka/wire/messages.ts'
 import { readResponse } from '../../src/doors/kafka/wire/reader.ts'
 import { writeRequest } from '../../src/doors/kafka/wire/writer.ts'
+import { adapters } from '../../src/handlers/kafka/adapters.ts'
 import type { NetworkLink } from '../../src/mesh/network.ts'
 import { resultOf } from '../../src/scheduling/task.ts'
 import { GuardedDoor, type GuardedOptions, hashMs } from '../doors/guarded-door.ts'

@@ -2,8 +2,8 @@
 // exactly the needed rights. The table does not compile if an API has no row.
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { KafkaErrorName } from '../../src/api/kafka-errors.ts'
-import type { AdaptedApi } from '../../src/doors/kafka/apis/context.ts'
-import { adapters } from '../../src/doors/kafka/apis/table.ts'
+import type { AdaptedApi } from '../../src/doors/kafka/exchange.ts'
+import { adapters } from '../../src/handlers/kafka/adapters.ts'
 import { nearMisses, waysTo } from '../access/needed-rights.ts'
 import { oneRecord, RightsRig } from '../access/rights-rig.ts'
 import { errorIn, TopicsClient } from './topics-rig.ts'

@@ -9,10 +9,10 @@ import type { EventLog } from '../../observe/log.ts'
 import type { FairQueue } from '../../scheduling/fair-queue.ts'
 import type { TaskHost } from '../../scheduling/task.ts'
 import type { TimeShares } from '../../scheduling/time-shares.ts'
-import type { KafkaAdapters } from './apis/context.ts'
-import type { FetchBuffers } from './apis/fetch-buffers.ts'
 import type { FrameBudget } from './budget.ts'
 import type { KafkaRequestCounts } from './door-metrics.ts'
+import type { KafkaAdapters } from './exchange.ts'
+import type { FetchBuffers } from './fetch-buffers.ts'
 import type { KafkaDoorLimits } from './limits.ts'
 
 /** What the Kafka door needs from its node. */

@@ -12,11 +12,11 @@ import {
 } from '../../mesh/network.ts'
 import { FairQueue } from '../../scheduling/fair-queue.ts'
 import { rationedLog } from '../common/rationed-log.ts'
-import { FetchBuffers } from './apis/fetch-buffers.ts'
 import { FrameBudget } from './budget.ts'
 import { KafkaConnection } from './connection.ts'
 import type { CloseCause, KafkaDoorContext, KafkaDoorServices } from './door-context.ts'
 import { KafkaRequestCounts } from './door-metrics.ts'
+import { FetchBuffers } from './fetch-buffers.ts'
 import { defaultKafkaDoorLimits, type KafkaDoorLimits } from './limits.ts'
 
 export interface KafkaDoorOptions {

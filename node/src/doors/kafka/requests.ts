@@ -6,9 +6,9 @@ import type { ConnectedCaller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { Task } from '../../scheduling/task.ts'
 import { servedVersions, unservedApis, versionRefusal } from './api-versions.ts'
-import type { AdaptedApi } from './apis/context.ts'
 import type { CloseCause, KafkaDoorContext } from './door-context.ts'
 import { kafkaErrorName } from './door-metrics.ts'
+import type { AdaptedApi } from './exchange.ts'
 import { SaslLogin } from './sasl.ts'
 import {
   type ApiName,

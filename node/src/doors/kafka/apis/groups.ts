@@ -6,8 +6,8 @@ import type { QuorateError } from '@quorate/protocol'
 import type { KafkaPartitions } from '@quorate/protocol/private'
 import { type KafkaTranslations, kafkaErrors } from '../../../api/kafka-errors.ts'
 import { refusedJoin, refusedSync } from '../../../partition/kafka/classic-group.ts'
+import { attempt, type KafkaAdapters, type KafkaExchange, serveEach } from '../exchange.ts'
 import type { KafkaRequest } from '../wire/messages.ts'
-import { attempt, type KafkaAdapters, type KafkaExchange, serveEach } from './context.ts'
 
 const { NONE, COORDINATOR_NOT_AVAILABLE } = kafkaErrors
 const keyTypes = { group: 0, transaction: 1 }

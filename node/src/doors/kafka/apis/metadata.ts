@@ -3,9 +3,9 @@
 import type { KafkaTopicReference, KafkaTopicRoute } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../../api/kafka-errors.ts'
 import { unwrap } from '../../../scheduling/task.ts'
+import { attempt, type KafkaAdapters } from '../exchange.ts'
 import { noUuid } from '../wire/fields.ts'
 import type { KafkaResponse } from '../wire/messages.ts'
-import { attempt, type KafkaAdapters } from './context.ts'
 
 export const metadata: KafkaAdapters['Metadata'] = function* (exchange, request) {
   const { topics: given, allowAutoTopicCreation: create } = request

@@ -6,8 +6,8 @@ import type { KafkaWrite, KafkaWritten } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../../api/kafka-errors.ts'
 import type { CallResult } from '../../../api/request.ts'
 import type { Task } from '../../../scheduling/task.ts'
+import { attempt, type KafkaAdapters, type KafkaExchange } from '../exchange.ts'
 import type { KafkaRequest } from '../wire/messages.ts'
-import { attempt, type KafkaAdapters, type KafkaExchange } from './context.ts'
 
 /**
  * Returns a function that gives the result of the next partition. If the whole operation has failed, every partition

@@ -17,8 +17,8 @@ import {
 import { type CallResult, invalidRequest } from '../../../api/request.ts'
 import { limits } from '../../../limits/limits.ts'
 import type { Task } from '../../../scheduling/task.ts'
+import { attempt, type KafkaAdapters, type KafkaExchange, serveEach } from '../exchange.ts'
 import type { KafkaRequest, KafkaResponse } from '../wire/messages.ts'
-import { attempt, type KafkaAdapters, type KafkaExchange, serveEach } from './context.ts'
 import { referencesOf } from './metadata.ts'
 
 const resourceTypes = { topic: 2, broker: 4 }

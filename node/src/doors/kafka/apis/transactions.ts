@@ -6,7 +6,7 @@ import type { KafkaOutcome } from '@quorate/protocol/private'
 import { kafkaErrors } from '../../../api/kafka-errors.ts'
 import type { CallResult } from '../../../api/request.ts'
 import type { Task } from '../../../scheduling/task.ts'
-import { attempt, type KafkaAdapters, type KafkaExchange } from './context.ts'
+import { attempt, type KafkaAdapters, type KafkaExchange } from '../exchange.ts'
 import { groupErrorOf, withEach } from './groups.ts'
 
 const { NONE, INVALID_PRODUCER_EPOCH, PRODUCER_FENCED } = kafkaErrors

@@ -3,12 +3,12 @@
 
 import { QuorateError, type Verb } from '@quorate/protocol'
 import type { ReplyOf, RequestOf } from '@quorate/protocol/private'
-import type { Caller } from '../../../api/caller.ts'
-import { invalidKafkaName } from '../../../api/kafka-errors.ts'
-import type { CallResult, Dispatch } from '../../../api/request.ts'
-import { all, sleep, type Task, waitFor } from '../../../scheduling/task.ts'
-import type { ApiName, KafkaRequest, KafkaResponse } from '../wire/messages.ts'
+import type { Caller } from '../../api/caller.ts'
+import { invalidKafkaName } from '../../api/kafka-errors.ts'
+import type { CallResult, Dispatch } from '../../api/request.ts'
+import { all, sleep, type Task, waitFor } from '../../scheduling/task.ts'
 import type { FetchBuffers } from './fetch-buffers.ts'
+import type { ApiName, KafkaRequest, KafkaResponse } from './wire/messages.ts'
 
 /** What an adapter knows about a request besides its body. */
 export interface KafkaExchange {
