@@ -119,23 +119,6 @@ export type { StreamRole } from './fabric/stream-message.ts'
 export { FabricSubjects, fabricNamePattern, fabricNameRule } from './fabric/subjects.ts'
 export { decodeWho, encodeWho, type WhoAnswer } from './fabric/who.ts'
 export { anyGroupNameRule, kafkaTopicName, validKafkaGroupName } from './kafka/kafka-names.ts'
-export type {
-  KafkaFetch,
-  KafkaFetched,
-  KafkaFoundOffset,
-  KafkaOffsetQuery,
-  KafkaPartition,
-  KafkaWrite,
-  KafkaWritten,
-} from './kafka/kafka-record-operations.ts'
-export type {
-  KafkaBroker,
-  KafkaConfigChange,
-  KafkaConfigEntry,
-  KafkaPartitionRoute,
-  KafkaTopicReference,
-  KafkaTopicRoute,
-} from './kafka/kafka-topic-operations.ts'
 export type { KafkaProducer, KafkaProducerId } from './kafka/kafka-transaction-operations.ts'
 export type {
   BackupCutReply,

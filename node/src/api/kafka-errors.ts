@@ -139,3 +139,21 @@ export function kafkaErrorOf(
   const unlisted = errorByCode(code).retriable ? 'REQUEST_TIMED_OUT' : 'UNKNOWN_SERVER_ERROR'
   return kafkaErrors[overrides?.[code] ?? usual ?? unlisted]
 }
+
+const groupTranslations: KafkaTranslations = {
+  QUORATE_PERMISSION: 'GROUP_AUTHORIZATION_FAILED',
+  QUORATE_INVALID_ARGUMENT: 'INVALID_GROUP_ID',
+  QUORATE_GROUP_CONFIG_MISMATCH: 'INVALID_GROUP_ID',
+  QUORATE_UNKNOWN_GROUP: 'GROUP_ID_NOT_FOUND',
+  QUORATE_GROUP_IN_USE: 'NON_EMPTY_GROUP',
+  QUORATE_GROUPS_FULL: 'POLICY_VIOLATION',
+  QUORATE_OVERLOADED: 'COORDINATOR_LOAD_IN_PROGRESS',
+}
+
+/**
+ * Returns the Kafka error code for a failed request about a group. An unlisted error becomes NOT_COORDINATOR, which
+ * makes clients look up the coordinator and retry.
+ */
+export function groupErrorOf({ code }: QuorateError): number {
+  return kafkaErrors[groupTranslations[code] ?? 'NOT_COORDINATOR']
+}

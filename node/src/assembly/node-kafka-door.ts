@@ -4,7 +4,9 @@ import type { Dispatch } from '../api/request.ts'
 import { kafkaLimitsWithin } from '../doors/kafka/limits.ts'
 import { KafkaDoor } from '../doors/kafka/listener.ts'
 import type { NodeParts } from '../duties/node-parts.ts'
+import type { Dispatcher } from '../handlers/common/context.ts'
 import { adapters } from '../handlers/kafka/adapters.ts'
+import { kafkaSessions } from '../handlers/kafka/session.ts'
 import { kafkaLevel } from '../limits/level.ts'
 
 type DoorParts = Pick<
@@ -13,7 +15,7 @@ type DoorParts = Pick<
 >
 
 /** Returns the door, which does not listen yet, or undefined if the node has no Kafka address. */
-export function createKafkaDoor(parts: DoorParts, dispatch: Dispatch): KafkaDoor | undefined {
+export function createKafkaDoor(parts: DoorParts, dispatch: Dispatcher): KafkaDoor | undefined {
   const { options, environment, open, guard, logins, shares } = parts
   const { host, log } = environment
   if (options.kafka === undefined) return undefined
@@ -24,8 +26,7 @@ export function createKafkaDoor(parts: DoorParts, dispatch: Dispatch): KafkaDoor
         monotonicMs: () => host.monotonicMs(),
         after: (delayMs, run) => open.context().host.after(delayMs, run),
       },
-      adapters,
-      dispatch,
+      openSession: kafkaSessions(dispatch, adapters),
       guard,
       logins,
       shares,

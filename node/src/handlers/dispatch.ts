@@ -12,11 +12,11 @@ import {
 } from '@quorate/protocol'
 import { kafkaTopicName, type Need, operationOf, ownerName } from '@quorate/protocol/private'
 import type { Precheck } from '../api/precheck.ts'
-import type { AnyRequest, ApiCall, ApiRequest, Dispatch } from '../api/request.ts'
+import type { AnyRequest, ApiCall, ApiRequest } from '../api/request.ts'
 import { invariant } from '../observe/invariants.ts'
 import { runTask, type Task } from '../scheduling/task.ts'
 import { readsDeadLetters, refusalOf } from './common/authorize.ts'
-import type { NodeContext } from './common/context.ts'
+import type { Dispatcher, Handler, Handlers, NodeContext } from './common/context.ts'
 import { earlyNeeds } from './common/early-needs.ts'
 import { checkGroupName } from './common/group-protocol.ts'
 import { reachLevel, synchronize } from './common/metadata.ts'
@@ -32,9 +32,19 @@ interface DispatchOptions {
   readonly times?: RequestTimes
 }
 
-export function createDispatch(context: NodeContext, { defect, times }: DispatchOptions): Dispatch {
+/** The handler of each operation, except those of the Kafka door, whose adapters pass theirs with each call. */
+const usualHandlers: Partial<Handlers<Verb>> = handlers satisfies Handlers<
+  Exclude<Verb, `kafka-${string}`>
+>
+
+export function createDispatch(
+  context: NodeContext,
+  { defect, times }: DispatchOptions,
+): Dispatcher {
   const deadlines = new DeadlinePolicy(context)
-  return <Each extends Verb>(received: ApiCall<Each>): void => {
+  return <Each extends Verb>(received: ApiCall<Each>, given?: Handler<Each>): void => {
+    const handler: Handler<Each> | undefined = given ?? usualHandlers[received.verb]
+    invariant(handler !== undefined, 'an operation has a handler')
     invariant(!received.isForwarded || received.caller.isTrustedPeer, 'only peers forward requests')
     checkNames(received)
     const laterNeeds = authorize(context, received)
@@ -52,9 +62,9 @@ export function createDispatch(context: NodeContext, { defect, times }: Dispatch
       const hasLevel = operationOf(call.verb).level !== undefined
       const mayWait = hasLevel || laterNeeds !== undefined || needsLatestTable(context, call)
       // The most frequent requests wait for nothing here and their handlers take callbacks, so they need no task.
-      if (mayWait) runTask(scope, serve(context, request, laterNeeds))
+      if (mayWait) runTask(scope, serve(context, request, handler, laterNeeds))
       else {
-        const task = handlers[request.verb](context, request)
+        const task = handler(context, request)
         if (task !== undefined) runTask(scope, task, request.respond)
       }
     } catch (error) {
@@ -66,6 +76,7 @@ export function createDispatch(context: NodeContext, { defect, times }: Dispatch
 function* serve<Each extends Verb>(
   context: NodeContext,
   given: ApiRequest<Each>,
+  handler: Handler<Each>,
   laterNeeds: readonly Need[] | undefined,
 ): Task {
   const { level } = operationOf(given.verb)
@@ -77,7 +88,7 @@ function* serve<Each extends Verb>(
     if (context.guard.isLocked) authorize(context, given)
   }
   const request = laterNeeds ? yield* authorizeReader(context, given, laterNeeds) : given
-  const task = handlers[request.verb](context, request)
+  const task = handler(context, request)
   if (task !== undefined) request.respond(yield* task)
 }
 

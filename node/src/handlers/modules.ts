@@ -28,15 +28,7 @@ import { membersModule } from './groups/members.ts'
 import { overviewModule } from './groups/overview.ts'
 import { resetModule } from './groups/reset.ts'
 import { selectionModule } from './groups/select.ts'
-import { kafkaFetchModule } from './kafka/fetch.ts'
-import { kafkaGroupAdminModule } from './kafka/group-admin.ts'
-import { kafkaGroupOffsetsModule } from './kafka/group-offsets.ts'
-import { kafkaGroupsModule } from './kafka/groups.ts'
-import { kafkaListOffsetsModule } from './kafka/list-offsets.ts'
-import { kafkaMetadataModule } from './kafka/metadata.ts'
-import { kafkaProduceModule } from './kafka/produce.ts'
-import { kafkaTopicsModule } from './kafka/topics.ts'
-import { kafkaTransactionsModule } from './kafka/transactions.ts'
+import { kafkaModule } from './kafka/adapters.ts'
 import { browseModule } from './records/browse.ts'
 import { cancelModule } from './records/cancel.ts'
 import { delayedModule } from './records/delayed.ts'
@@ -68,15 +60,7 @@ const modules = [
   groupChangeModule,
   inFlightModule,
   joinModule,
-  kafkaFetchModule,
-  kafkaGroupAdminModule,
-  kafkaGroupOffsetsModule,
-  kafkaGroupsModule,
-  kafkaListOffsetsModule,
-  kafkaMetadataModule,
-  kafkaProduceModule,
-  kafkaTopicsModule,
-  kafkaTransactionsModule,
+  kafkaModule,
   membersModule,
   membershipModule,
   overviewModule,

@@ -14,6 +14,7 @@ import type {
 import { readResponse } from '../../src/doors/kafka/wire/reader.ts'
 import { writeRequest } from '../../src/doors/kafka/wire/writer.ts'
 import { adapters } from '../../src/handlers/kafka/adapters.ts'
+import { kafkaSessions } from '../../src/handlers/kafka/session.ts'
 import type { NetworkLink } from '../../src/mesh/network.ts'
 import { resultOf } from '../../src/scheduling/task.ts'
 import { GuardedDoor, type GuardedOptions, hashMs } from '../doors/guarded-door.ts'
@@ -56,9 +57,8 @@ export class DoorRig {
         ...{ guard, logins, shares, log, certificate },
         host: this.access.memory.simulation.host('kafka'),
         taskHost: context,
-        dispatch: () => {},
         whyUnavailable: () => this.unavailable,
-        adapters: {
+        openSession: kafkaSessions(() => {}, {
           ...adapters,
           *Produce(exchange, { topicData }) {
             const errorCode = yield* held(exchange, topicData[0]?.partitionData[0]?.records)
@@ -70,7 +70,7 @@ export class DoorRig {
             const partitions = [{ partitionIndex: 0, errorCode: 0, highWatermark: 0, records }]
             return { responses: [{ topic: 'orders', partitions }] }
           },
-        },
+        }),
       },
       { listen: '127.0.0.1:9092', limits },
     )

@@ -8,11 +8,13 @@ import {
   encodeBatch,
   joinChunks,
 } from '@quorate/protocol'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { restore, salvageAll } from '../../../backup/test/restore-rig.ts'
 import { ConnectedCaller } from '../../src/api/caller.ts'
 import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
+import { KafkaDoor } from '../../src/doors/kafka/listener.ts'
 import { limits } from '../../src/limits/limits.ts'
+import { runTask } from '../../src/scheduling/task.ts'
 import { batchOf } from '../node/client.ts'
 import { TestCluster } from '../node/cluster.ts'
 import { kafkaBatch } from './batches.ts'
@@ -250,6 +252,8 @@ describe('Fetch', () => {
       kafka.produce('t', batchOf({ values: ['x'.repeat(8000)] }))
     cluster.pass(60_000)
     cluster.crash('n1', 'power')
+    const opened = vi.spyOn(KafkaDoor.prototype, 'open')
+    onTestFinished(() => opened.mockRestore())
     cluster.start('n1')
     cluster.untilReady()
     cluster.pass(2000)
@@ -258,22 +262,19 @@ describe('Fetch', () => {
       reads.push(byteLength)
       return new Uint8Array(byteLength)
     }
-    const partitions = [{ topic: { name: 't' }, partition: 0, offset: 0, maxBytes: 1 }]
+    const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1 }]
+    const request = { maxBytes: 1, sessionId: 0, topics: [{ topic: 't', partitions }] }
+    const caller = new ConnectedCaller('kafka', 1, 'test')
+    const exchange = { caller, clientId: 'test', version: 12, fetchBuffers: { allocate } }
+    const { openSession, taskHost } = (opened.mock.contexts.at(-1) as KafkaDoor).context
     let records = emptyChunks
-    cluster.node('n1').broker!.api.dispatch({
-      verb: 'kafka-fetch',
-      topic: '',
-      group: '',
-      caller: new ConnectedCaller('kafka', 1, 'test'),
-      body: { clientId: 'test', partitions, maxBytes: 1, waitMs: 0, allocate },
-      isForwarded: false,
-      deadlineMs: undefined,
-      hasShortTimeout: false,
-      respond: ([fetched]) => {
-        records = fetched!.records
+    runTask(
+      { host: taskHost, failed: (error) => expect.fail(String(error)) },
+      openSession()('Fetch', exchange as never, request as never),
+      ({ responses }) => {
+        records = responses[0]!.partitions[0]!.records!
       },
-      fail: (error) => expect.fail(error.message),
-    })
+    )
     cluster.until('the fetch is answered', () => records.byteLength > 0)
     expect(Math.max(...reads)).toBeGreaterThan(10 * records.byteLength)
     expect(records.pieces.map(({ buffer }) => buffer.byteLength)).toEqual([records.byteLength])

@@ -1,6 +1,6 @@
-// The operations behind the group APIs of the Kafka protocol. They are part of the table in operations.ts. Their bodies
-// have the field names of Kafka's messages, so the Kafka door passes most of them on unchanged. An `errorCode` in a reply
-// is a Kafka error code.
+// The operations behind the group APIs of the Kafka protocol. They are part of the table in operations.ts. The types are
+// what the coordinator takes and returns. They have the field names of Kafka's messages, so an adapter passes them on
+// unchanged. An `errorCode` is a Kafka error code.
 import { nothing, theGroup } from '../operations/changes.ts'
 import { kafkaLevel } from '../operations/feature-levels.ts'
 import { encoded, type Operation } from '../operations/operation.ts'
@@ -102,7 +102,7 @@ export interface KafkaCommit extends KafkaMembership {
 }
 
 /** Defines an operation on one group. Only the coordinator serves it, and other nodes fail it with QUORATE_NOT_LEADER. */
-function ofGroup<Request, Reply>(use: GroupUse, meaning: string): Operation<Request, Reply> {
+function ofGroup<Request>(use: GroupUse, meaning: string): Operation<Request, unknown> {
   return {
     ...ofCluster(meaning),
     names: ['group'],
@@ -113,7 +113,7 @@ function ofGroup<Request, Reply>(use: GroupUse, meaning: string): Operation<Requ
   }
 }
 
-function ofCluster<Request, Reply>(meaning: string): Operation<Request, Reply> {
+function ofCluster<Request>(meaning: string): Operation<Request, unknown> {
   return {
     meaning,
     request: encoded('internal'),
@@ -126,62 +126,42 @@ function ofCluster<Request, Reply>(meaning: string): Operation<Request, Reply> {
   }
 }
 
+type Leaving = { readonly members: readonly KafkaMemberName[] }
+
 /** Names the static members that an admin tool removes. A consumer that leaves sends its member id, and is not audited. */
-function removedInstances(request: Invocation<readonly KafkaMemberName[]>): string | undefined {
-  const removed = request.body
+function removedInstances(request: Invocation<Leaving>): string | undefined {
+  const removed = request.body.members
     .filter(({ memberId, groupInstanceId }) => memberId === '' && groupInstanceId !== null)
     .map(({ groupInstanceId }) => `remove member ${JSON.stringify(groupInstanceId)}`)
   return removed.length === 0 ? undefined : [theGroup(request), ...removed].join(', ')
 }
 
 export const kafkaGroupOperations = {
-  'kafka-find-coordinator': ofCluster<
-    undefined,
-    { readonly nodeId: number; readonly host: string; readonly port: number }
-  >('Names the broker that coordinates all Kafka groups.'),
-  'kafka-list-groups': ofCluster<undefined, readonly KafkaGroupListing[]>(
+  'kafka-find-coordinator': ofCluster('Names the broker that coordinates all Kafka groups.'),
+  'kafka-list-groups': ofCluster(
     'Lists all groups at the coordinator, and none at other nodes, because clients ask every broker.',
   ),
-  'kafka-join-group': ofGroup<KafkaJoin, KafkaJoinReply>(
-    'consume',
-    'Joins a group, and waits for its other members.',
-  ),
-  'kafka-sync-group': ofGroup<KafkaSync, KafkaSyncReply>(
+  'kafka-join-group': ofGroup('consume', 'Joins a group, and waits for its other members.'),
+  'kafka-sync-group': ofGroup(
     'consume',
     "Waits for a member's assignment, which the group leader sends with the same operation.",
   ),
-  'kafka-heartbeat': ofGroup<KafkaMembership, KafkaOutcome>(
-    'consume',
-    "Extends a member's session.",
-  ),
+  'kafka-heartbeat': ofGroup('consume', "Extends a member's session."),
   'kafka-leave-group': {
-    ...ofGroup<readonly KafkaMemberName[], KafkaLeaveReply>(
-      'consume',
-      'Removes members from a group.',
-    ),
+    ...ofGroup<Leaving>('consume', 'Removes members from a group.'),
     changes: removedInstances,
   },
-  'kafka-commit-offsets': ofGroup<KafkaCommit, KafkaPartitions<KafkaOutcome>>(
+  'kafka-commit-offsets': ofGroup(
     'consume',
     'Stores offsets. Each topic also needs the right to consume it.',
   ),
-  'kafka-fetch-offsets': ofGroup<
-    {
-      readonly topics: KafkaPartitions | undefined
-      /** If true, a partition for which an open transaction has an offset gets UNSTABLE_OFFSET_COMMIT. */
-      readonly requireStable: boolean
-    },
-    KafkaPartitions<KafkaPosition & KafkaOutcome & { readonly metadata: string }>
-  >('describe', 'Returns the committed offsets of the given partitions, or all of them.'),
-  'kafka-describe-group': ofGroup<undefined, KafkaGroupDescription | undefined>(
+  'kafka-fetch-offsets': ofGroup(
     'describe',
-    'Describes a group and its members, if it exists.',
+    'Returns the committed offsets of the given partitions, or all of them.',
   ),
-  'kafka-delete-group': ofGroup<undefined, undefined>(
-    'manage',
-    'Deletes an empty group with its offsets.',
-  ),
-  'kafka-delete-offsets': ofGroup<KafkaPartitions, KafkaPartitions<KafkaOutcome>>(
+  'kafka-describe-group': ofGroup('describe', 'Describes a group and its members, if it exists.'),
+  'kafka-delete-group': ofGroup('manage', 'Deletes an empty group with its offsets.'),
+  'kafka-delete-offsets': ofGroup(
     'manage',
     'Deletes offsets in topics to which no member subscribes.',
   ),

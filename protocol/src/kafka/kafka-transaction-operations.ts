@@ -1,12 +1,9 @@
 // The operations behind the transaction APIs of the Kafka protocol. They are part of the table in operations.ts. Each
-// needs the right on its transactional id, because anybody who can use an id can fence its owner. An `errorCode` in a
-// reply is a Kafka error code.
+// needs the right on its transactional id, because anybody who can use an id can fence its owner.
 import { nothing } from '../operations/changes.ts'
 import { kafkaLevel } from '../operations/feature-levels.ts'
 import { encoded, type Operation } from '../operations/operation.ts'
 import { type Need, onGroup } from '../operations/rights.ts'
-import type { KafkaCommit, KafkaOutcome, KafkaPartitions } from './kafka-group-operations.ts'
-import type { KafkaWrite, KafkaWritten } from './kafka-record-operations.ts'
 
 export interface KafkaProducerId {
   readonly producerId: number
@@ -24,7 +21,7 @@ function onId({ transactionalId }: WithId): Need {
   return { on: 'transactional-id', transactionalId }
 }
 
-function ofProducer<Request extends WithId, Reply>(meaning: string): Operation<Request, Reply> {
+function ofProducer(meaning: string): Operation<WithId, unknown> {
   return {
     meaning,
     request: encoded('internal'),
@@ -37,44 +34,28 @@ function ofProducer<Request extends WithId, Reply>(meaning: string): Operation<R
   }
 }
 
-function withGroup<Request extends WithId, Reply>(meaning: string): Operation<Request, Reply> {
+function withGroup(meaning: string): Operation<WithId, unknown> {
   return {
-    ...ofProducer<Request, Reply>(meaning),
+    ...ofProducer(meaning),
     names: ['group'],
     needs: ({ group, body }) => [onId(body), onGroup('consume', group)],
   }
 }
 
 export const kafkaTransactionOperations = {
-  'kafka-check-transactional-id': ofProducer<WithId, undefined>(
-    'Checks that the caller may use a transactional id.',
+  'kafka-check-transactional-id': ofProducer('Checks that the caller may use a transactional id.'),
+  'kafka-init-transactions': ofProducer(
+    'Fences the earlier producers of a transactional id, and returns the next epoch.',
   ),
-  'kafka-init-transactions': ofProducer<
-    KafkaProducer & {
-      readonly transactionTimeoutMs: number
-      /** An unused producer id, which the coordinator takes if the transactional id needs a new one. */
-      readonly spareProducerId: number
-    },
-    KafkaOutcome & KafkaProducerId
-  >('Fences the earlier producers of a transactional id, and returns the next epoch.'),
-  'kafka-add-partitions': ofProducer<
-    KafkaProducer & { readonly topics: KafkaPartitions },
-    KafkaPartitions<KafkaOutcome>
-  >('Adds partitions to a transaction. Each topic also needs the right to produce to it.'),
-  'kafka-add-offsets': withGroup<KafkaProducer, KafkaOutcome>(
-    "Opens a transaction for a group's offsets.",
+  'kafka-add-partitions': ofProducer(
+    'Adds partitions to a transaction. Each topic also needs the right to produce to it.',
   ),
-  'kafka-hold-offsets': withGroup<KafkaProducer & KafkaCommit, KafkaPartitions<KafkaOutcome>>(
+  'kafka-add-offsets': withGroup("Opens a transaction for a group's offsets."),
+  'kafka-hold-offsets': withGroup(
     'Stores offsets that commit with a transaction. Each topic also needs the right to consume it.',
   ),
-  'kafka-hold-batches': ofProducer<
-    WithId & { readonly writes: readonly KafkaWrite[] },
-    readonly KafkaWritten[]
-  >(
+  'kafka-hold-batches': ofProducer(
     'Stores the record batches of a transaction. Each topic also needs the right to produce to it.',
   ),
-  'kafka-end-transaction': ofProducer<
-    KafkaProducer & { readonly committed: boolean },
-    KafkaOutcome
-  >('Commits or aborts a transaction.'),
+  'kafka-end-transaction': ofProducer('Commits or aborts a transaction.'),
 }

@@ -3,7 +3,6 @@
 import type { Host } from '@quorate/actors'
 import type { Guard } from '../../access/guard.ts'
 import type { Logins } from '../../access/logins.ts'
-import type { Dispatch } from '../../api/request.ts'
 import type { Certificate } from '../../mesh/network.ts'
 import type { EventLog } from '../../observe/log.ts'
 import type { FairQueue } from '../../scheduling/fair-queue.ts'
@@ -11,7 +10,7 @@ import type { TaskHost } from '../../scheduling/task.ts'
 import type { TimeShares } from '../../scheduling/time-shares.ts'
 import type { FrameBudget } from './budget.ts'
 import type { KafkaRequestCounts } from './door-metrics.ts'
-import type { KafkaAdapters } from './exchange.ts'
+import type { ServeKafkaApi } from './exchange.ts'
 import type { FetchBuffers } from './fetch-buffers.ts'
 import type { KafkaDoorLimits } from './limits.ts'
 
@@ -20,8 +19,8 @@ export interface KafkaDoorServices {
   readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'nextTurn'>
   /** The clock and timers that the code serving a Kafka request uses for its waits and deadlines. */
   readonly taskHost: TaskHost
-  readonly adapters: KafkaAdapters
-  readonly dispatch: Dispatch
+  /** Returns the function that serves the requests of a new connection. */
+  readonly openSession: () => ServeKafkaApi
   readonly guard: Guard
   readonly logins: Logins
   readonly shares: TimeShares

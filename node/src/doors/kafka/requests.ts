@@ -8,7 +8,7 @@ import type { Task } from '../../scheduling/task.ts'
 import { servedVersions, unservedApis, versionRefusal } from './api-versions.ts'
 import type { CloseCause, KafkaDoorContext } from './door-context.ts'
 import { kafkaErrorName } from './door-metrics.ts'
-import type { AdaptedApi } from './exchange.ts'
+import { type AdaptedApi, loginApis, type ServeKafkaApi } from './exchange.ts'
 import { SaslLogin } from './sasl.ts'
 import {
   type ApiName,
@@ -34,6 +34,7 @@ export class KafkaRequests {
   clientId = ''
   readonly #context: KafkaDoorContext
   readonly #caller: ConnectedCaller
+  readonly #serveApi: ServeKafkaApi
   /** Set once an adapter has asked to close the connection after its response. */
   #dismissal: CloseCause | undefined
   readonly #dismiss = (text: string): void => {
@@ -43,6 +44,7 @@ export class KafkaRequests {
   constructor(context: KafkaDoorContext, caller: ConnectedCaller) {
     this.#context = context
     this.#caller = caller
+    this.#serveApi = context.openSession()
     this.login = new SaslLogin(context.logins, caller)
   }
 
@@ -70,9 +72,8 @@ export class KafkaRequests {
       const text = `${api} version ${start.version} is not supported, only versions ${min} to ${max}`
       return this.#unsupported(api, text)
     }
-    // A client that has skipped SASL is admitted anonymously or disconnected here. ApiVersions and the SASL requests,
-    // which are the APIs without an adapter, need no login.
-    if (!this.login.isAdmitted && api in this.#context.adapters) {
+    // A client that has skipped SASL is admitted anonymously or disconnected here.
+    if (!this.login.isAdmitted && !loginApis.some((each) => each === api)) {
       const close = yield* this.login.admitAnonymously(api)
       if (close !== undefined) return { close }
     }
@@ -161,12 +162,12 @@ export class KafkaRequests {
     { version }: RequestStart,
     request: KafkaRequest<Api>,
   ): Task<KafkaResponse<Api>> {
-    const { adapters, dispatch, fetchBuffers, limits, unsentBytes } = this.#context
+    const { fetchBuffers, limits, unsentBytes } = this.#context
     const isCongested = unsentBytes >= limits.responseBytesMax / 4
-    return adapters[api](
+    return this.#serveApi(
+      api,
       {
         caller: this.#caller,
-        dispatch,
         fetchBuffers,
         fetchBytesMax: isCongested ? limits.backlogBytesMax / 2 : undefined,
         version,

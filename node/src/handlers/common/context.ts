@@ -8,7 +8,7 @@ import type { ReplyOf } from '@quorate/protocol/private'
 import type { Guard } from '../../access/guard.ts'
 import type { SecretRotation } from '../../access/rotation.ts'
 import type { PeerMethod, Peers } from '../../api/peers.ts'
-import type { ApiRequest, Respond } from '../../api/request.ts'
+import type { ApiCall, ApiRequest, Respond } from '../../api/request.ts'
 import type { ClusterLevel } from '../../limits/level.ts'
 import type { LimitUsage } from '../../limits/watched-limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
@@ -95,12 +95,16 @@ export type ReplyTask<Each extends Verb> = Task<ReplyOf<Each>>
  * Serves one operation. A handler returns no task, and calls `request.respond` itself, if it never waits or if it only
  * passes the client library's request to a partition, as `write`, `take` and `settle` do.
  */
-type Handler<Each extends Verb> = (
+export type Handler<Each extends Verb> = (
   context: NodeContext,
   request: ApiRequest<Each>,
 ) => ReplyTask<Each> | undefined
 
 export type Handlers<Verbs extends Verb> = { readonly [Each in Verbs]: Handler<Each> }
+
+/** A `Dispatch` that can be given the handler. The operations of the Kafka door have no other. */
+export type Dispatcher = <Each extends Verb>(call: ApiCall<Each>, handler?: Handler<Each>) => void
+
 export type AnyPeerMethod = PeerMethod<unknown, unknown, NodeContext>
 
 /** Declares the operations that a handler file serves, and the peer methods that they call. */

@@ -18,7 +18,7 @@ const startsMax = 100_000
 const encoder = new TextEncoder()
 
 /** Returns the caller's host as Kafka formats it, with a leading slash and without the port: `/10.0.0.7`. */
-function hostOf({ peer }: Caller): string {
+export function hostOf({ peer }: Caller): string {
   return `/${peer.replace(/:\d+$/, '')}`
 }
 

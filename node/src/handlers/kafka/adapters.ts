@@ -1,17 +1,37 @@
-// Lists the adapter of each Kafka API. The connection itself answers ApiVersions and the SASL requests.
+// Lists the adapter of each Kafka API, and the peer methods that they call. The connection itself answers ApiVersions
+// and the SASL requests.
 
-import { groupAdapters } from '../../doors/kafka/apis/groups.ts'
-import { describeCluster, metadata } from '../../doors/kafka/apis/metadata.ts'
-import { recordAdapters } from '../../doors/kafka/apis/records.ts'
-import { topicAdapters } from '../../doors/kafka/apis/topics.ts'
-import { transactionAdapters } from '../../doors/kafka/apis/transactions.ts'
-import type { KafkaAdapters } from '../../doors/kafka/exchange.ts'
+import { handlerModule } from '../common/context.ts'
+import { deletedTopicsMethod } from './current-topics.ts'
+import { fetchAdapters } from './fetch.ts'
+import { groupAdminMethods } from './group-admin.ts'
+import { groupOffsetAdapters } from './group-offsets.ts'
+import { groupAdapters } from './groups.ts'
+import { listOffsetsAdapters } from './list-offsets.ts'
+import { metadataAdapters } from './metadata.ts'
+import { mirrorMethod } from './mirror.ts'
+import { nativeOffsetsMethod } from './native-offsets.ts'
+import { produceAdapters } from './produce.ts'
+import type { KafkaAdapters } from './session.ts'
+import { topicAdapters } from './topics.ts'
+import { transactionLookupMethod } from './transaction-lookup.ts'
+import { transactionAdapters } from './transactions.ts'
 
 export const adapters: KafkaAdapters = {
-  ...recordAdapters,
-  Metadata: metadata,
-  DescribeCluster: describeCluster,
+  ...produceAdapters,
+  ...fetchAdapters,
+  ...listOffsetsAdapters,
+  ...metadataAdapters,
   ...topicAdapters,
   ...groupAdapters,
+  ...groupOffsetAdapters,
   ...transactionAdapters,
 }
+
+export const kafkaModule = handlerModule<never>({}, [
+  ...groupAdminMethods,
+  deletedTopicsMethod,
+  mirrorMethod,
+  nativeOffsetsMethod,
+  transactionLookupMethod,
+])

@@ -8,7 +8,7 @@ import {
   QuorateError,
   sliceChunks,
 } from '@quorate/protocol'
-import { type KafkaWrite, validateKafkaBatch, zstdFrames } from '@quorate/protocol/private'
+import { validateKafkaBatch, zstdFrames } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import { resultOf, type Task, waitFor } from '../../scheduling/task.ts'
@@ -25,7 +25,7 @@ const compressionPosition = 22
 
 /** Returns the compressed batches of the writes, except those whose partition is an error code. */
 export function* compressedBatchesOf(
-  writes: readonly KafkaWrite[],
+  writes: readonly { readonly batch: Chunks }[],
   partitions: readonly (LocalPartition | number)[],
 ): Steps<Chunks[]> {
   const compressed: Chunks[] = []

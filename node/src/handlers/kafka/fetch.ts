@@ -1,29 +1,45 @@
-// `kafka-fetch` returns stored record batches from several partitions that this node leads. If none of them has anything
-// to return, it waits until one has, or until this node stops leading one of them.
+// Serves Fetch, which returns stored record batches from several partitions that this node leads. If none of them has
+// anything to return, it waits until one has, or until this node stops leading one of them.
 
-import { emptyChunks } from '@quorate/protocol'
-import { type KafkaFetch, type KafkaFetched, onTopic } from '@quorate/protocol/private'
+import { type Chunks, emptyChunks } from '@quorate/protocol'
+import { onTopic } from '@quorate/protocol/private'
 import { type Caller, ConnectedCaller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
-import type { ApiRequest } from '../../api/request.ts'
+import type { KafkaRequest } from '../../doors/kafka/wire/messages.ts'
 import { limits } from '../../limits/limits.ts'
 import type { LogBrowser } from '../../partition/reading/log-browser.ts'
 import { all, type Task, waitFor } from '../../scheduling/task.ts'
 import type { StoredBatch } from '../../storage/log/compound-entry.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import { isAllowed } from '../common/authorize.ts'
-import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import type { Needs } from '../common/context.ts'
+import { attempt, type KafkaCall } from './operations.ts'
 import {
   confirmedEnd,
+  inOrder,
+  type KafkaPartition,
   type LocalPartition,
   locate,
   openLog,
   type PartitionsContext,
   readBatches,
 } from './partitions.ts'
+import type { KafkaAdapters } from './session.ts'
 
 type Context = PartitionsContext & Needs<'fetchStarts' | 'host'>
-type Request = ApiRequest<'kafka-fetch'>
+type Request = KafkaCall<KafkaRequest<'Fetch'> & { readonly partitions: readonly KafkaFetch[] }>
+
+interface KafkaFetch extends KafkaPartition {
+  readonly offset: number
+  readonly maxBytes: number
+}
+
+interface KafkaFetched {
+  readonly errorCode: number
+  readonly highWatermark: number
+  readonly logStartOffset: number
+  readonly records: Chunks
+}
 
 /** A partition that can be read from `offset`, which lies in no gap. */
 interface Source extends LocalPartition {
@@ -60,14 +76,19 @@ const overloaded = kafkaErrors.NOT_ENOUGH_REPLICAS
  */
 const nextTurns = new WeakMap<Caller, ShardId | undefined>()
 
-function* handleFetch(context: Context, request: Request): ReplyTask<'kafka-fetch'> {
-  const { maxBytes, waitMs } = request.body
+function* handleFetch(context: Context, request: Request): Task<KafkaFetched[]> {
+  const { maxBytes, maxWaitMs, minBytes } = request.body
+  const { fetchBytesMax = maxBytes } = request.exchange
+  const waitMs = minBytes > 0 ? maxWaitMs : 0
   let sources = yield* openAll(context, request)
   if (waitMs > 0 && sources.length > 0 && !sources.some(hasAnswer)) {
     yield* untilChange(request.caller, sources, Math.min(waitMs, limits.fetchWaitMsMax))
     sources = yield* openAll(context, request)
   }
-  const room = { bytes: Math.min(maxBytes, limits.kafkaFetchBytesMax), isEmpty: true }
+  const room = {
+    bytes: Math.min(maxBytes, fetchBytesMax, limits.kafkaFetchBytesMax),
+    isEmpty: true,
+  }
   const first = firstTurn(request.caller, sources)
   const inTurn = rotated(sources, first)
   const results: KafkaFetched[] = []
@@ -115,7 +136,8 @@ function rotated<Item>(items: Item[], first: number): Item[] {
 }
 
 function* openAll(context: Context, request: Request): Task<(Source | number)[]> {
-  const { clientId, partitions } = request.body
+  const { clientId } = request.exchange
+  const { partitions } = request.body
   const located = yield* context.shares.paced(
     request.caller,
     locate(context, request, 'consume', partitions),
@@ -202,7 +224,7 @@ function* read(request: Request, source: Source | number, room: Room): Task<Sour
   let readBytes = 0
   const allocate = (byteLength: number): Uint8Array => {
     readBytes += byteLength
-    return request.body.allocate(byteLength)
+    return request.exchange.fetchBuffers.allocate(byteLength)
   }
   const batches = isWanted ? yield* readBatches(log, offset, bytesMax, allocate) : []
   return typeof batches === 'number' ? batches : { source, batches, readBytes }
@@ -247,4 +269,40 @@ function failed(code: number): KafkaFetched {
   return { errorCode, highWatermark: -1, logStartOffset: -1, records: emptyChunks }
 }
 
-export const kafkaFetchModule = handlerModule({ 'kafka-fetch': handleFetch })
+export const fetchAdapters = {
+  /**
+   * Reads batches. The node creates no fetch sessions, so every request lists all its partitions. Both isolation levels
+   * return the same records, because the records of a transaction get their offsets only when it commits.
+   */
+  *Fetch(exchange, request) {
+    if (request.sessionId !== 0 && request.sessionEpoch > 0)
+      return { errorCode: kafkaErrors.FETCH_SESSION_ID_NOT_FOUND, responses: [] }
+    const partitions = request.topics.flatMap((asked) => {
+      const topic = exchange.version >= 13 ? { uuid: asked.topicId } : { name: asked.topic }
+      return asked.partitions.map(({ partition, fetchOffset, partitionMaxBytes }) => ({
+        topic,
+        partition,
+        offset: fetchOffset,
+        maxBytes: partitionMaxBytes,
+      }))
+    })
+    const body = { ...request, partitions }
+    const outcome = yield* attempt(exchange, 'kafka-fetch', { body }, handleFetch)
+    const next = inOrder(outcome, { highWatermark: -1, logStartOffset: -1, records: emptyChunks })
+    const abortedTransactions = request.isolationLevel === 0 ? null : []
+    const responses = request.topics.map(({ topic, topicId, partitions: asked }) => ({
+      topic,
+      topicId,
+      partitions: asked.map(({ partition }) => {
+        const result = next()
+        return {
+          partitionIndex: partition,
+          lastStableOffset: result.highWatermark,
+          abortedTransactions,
+          ...result,
+        }
+      }),
+    }))
+    return { responses }
+  },
+} satisfies Partial<KafkaAdapters>

@@ -8,10 +8,10 @@ import type { PeerMethod } from '../../api/peers.ts'
 import { limits } from '../../limits/limits.ts'
 import { noMember } from '../../partition/kafka/group-directory.ts'
 import { deadlineIn, type Task, within } from '../../scheduling/task.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import type { Needs } from '../common/context.ts'
 import { callPeer, servedBy } from '../common/peer-calls.ts'
 import { askCoordinator, coordinatorNode, hasKafkaTopic, noCoordinator } from './coordinator.ts'
-import { mirrorGroups, mirrorMethod } from './mirror.ts'
+import { mirrorGroups } from './mirror.ts'
 import { protocolOf, unregisterKafkaGroup } from './registration.ts'
 
 type Context = Needs<'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers'>
@@ -176,10 +176,4 @@ export function* makeRoomForGroup(context: Context, name: string): Task {
     yield* unregisterKafkaGroup(context, evicted)
 }
 
-export const kafkaGroupAdminModule = handlerModule<never>({}, [
-  resetMethod,
-  refreshMethod,
-  deleteMethod,
-  evictMethod,
-  mirrorMethod,
-])
+export const groupAdminMethods = [resetMethod, refreshMethod, deleteMethod, evictMethod]

@@ -9,8 +9,9 @@ import {
   type KafkaPartitions,
   utf8ByteLength,
 } from '@quorate/protocol/private'
-import { kafkaErrors } from '../../api/kafka-errors.ts'
-import type { AnyRequest, ApiRequest } from '../../api/request.ts'
+import { groupErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
+import type { AnyRequest } from '../../api/request.ts'
+import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import { limits } from '../../limits/limits.ts'
 import { isAddedAfter } from '../../metadata/state.ts'
 import { subscribedTopics } from '../../partition/kafka/consumer-protocol.ts'
@@ -20,15 +21,17 @@ import type { CommittedOffset } from '../../partition/parts/kafka-change.ts'
 import { sleep, type Task } from '../../scheduling/task.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Authorizing } from '../common/authorize.ts'
-import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import type { Needs } from '../common/context.ts'
 import { groupAtTopic } from '../common/group-lookup.ts'
 import { synchronize } from '../common/metadata.ts'
 import { askCoordinator, whileCoordinating } from './coordinator.ts'
-import { confirmTopics, deletedTopicsMethod } from './current-topics.ts'
+import { confirmTopics } from './current-topics.ts'
 import { makeRoomForGroup } from './group-admin.ts'
-import { nativeOffsets, nativeOffsetsMethod } from './native-offsets.ts'
+import { nativeOffsets } from './native-offsets.ts'
 import { auditMoves, type OffsetMove } from './offset-audit.ts'
+import { attempt, type KafkaCall, oneOperation, serveEach } from './operations.ts'
 import { protocolOf, registerKafkaGroup, unregisterKafkaGroup } from './registration.ts'
+import type { Exchange, KafkaAdapters } from './session.ts'
 import { findKafkaTopic, kafkaNameOf, topicRefusal, visibleKafkaTopic } from './topic-names.ts'
 
 type Context = Authorizing & Needs<'host' | 'kafka' | 'metadataLog' | 'peers'>
@@ -36,6 +39,7 @@ type Context = Authorizing & Needs<'host' | 'kafka' | 'metadataLog' | 'peers'>
 type Resolved = PartitionName & { errorCode: number }
 /** An offset of a Kafka group, or of a native group, which has no leader epoch and no metadata. */
 type FoundOffset = PartitionName & Partial<CommittedOffset>
+type FetchedGroup = NonNullable<KafkaResponse<'OffsetFetch'>['groups']>[number]
 
 const { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } = kafkaErrors
 const topicsPerTurn = 256
@@ -67,6 +71,13 @@ export function* resolve<Fields>(
   return resolved
 }
 
+export function withEach<Fields>(topics: KafkaPartitions, fields: Fields): KafkaPartitions<Fields> {
+  return topics.map(({ name, partitions }) => ({
+    name,
+    partitions: partitions.map(({ partitionIndex }) => ({ ...fields, partitionIndex })),
+  }))
+}
+
 function withoutError<Fields extends KafkaOutcome>(topics: KafkaPartitions<Fields>): Fields[] {
   return topics.flatMap(({ partitions }) =>
     partitions.filter(({ errorCode }) => errorCode === NONE),
@@ -84,27 +95,12 @@ interface OffsetStore {
   ): number
 }
 
-function handleCommit(
-  context: Context,
-  request: ApiRequest<'kafka-commit-offsets'>,
-): ReplyTask<'kafka-commit-offsets'> {
-  const { group, body } = request
-  return commitOffsets(context, request, {
-    admit: (groups) => groups.admitCommit(group, body),
-    store: (offsets, groups, transactions) => {
-      const errorCode = groups.commit(group, body, offsets)
-      if (errorCode === NONE) transactions.supersede(group, offsets)
-      return errorCode
-    },
-  })
-}
-
 /** Serves OffsetCommit and TxnOffsetCommit. It registers the group for the topics if necessary. */
 export function* commitOffsets(
   context: Context,
   request: AnyRequest & { readonly body: KafkaCommit },
   { admit, store }: OffsetStore,
-): Task<KafkaPartitions<KafkaOutcome>> {
+): Task<KafkaResponse<'OffsetCommit'>> {
   const { group, body } = request
   const isRegistered = ({ name }: { readonly name: string }): boolean =>
     context.metadata().groupOf(group, findKafkaTopic(context, { name })?.id ?? 0)?.protocol ===
@@ -138,7 +134,7 @@ export function* commitOffsets(
     errorCode = yield* storeAndAudit(context, request, offsets, store)
   }
   for (const each of withoutError(topics)) each.errorCode = errorCode
-  return topics
+  return { topics }
 }
 
 /** Stores the offsets, and audits those that a client from outside the group has moved. Returns a Kafka error code. */
@@ -174,10 +170,62 @@ function* register(context: Context, group: string, partitions: readonly Partiti
     yield* registerKafkaGroup(context, group, topicId)
 }
 
+/** The partitions whose offsets are fetched, by topic. Undefined stands for all partitions that have offsets. */
+type Wanted = Map<string, Set<number>> | undefined
+
+/** Merges repeated groups and partitions, so that a small request cannot cause a huge response. */
+function wantedByGroup(groups: KafkaRequest<'OffsetFetch'>['groups']): Map<string, Wanted> {
+  const byGroup = new Map<string, Wanted>()
+  for (const { groupId, topics } of groups) {
+    if (topics === null) byGroup.set(groupId, undefined)
+    else if (!byGroup.has(groupId)) byGroup.set(groupId, new Map())
+    const wanted = byGroup.get(groupId)
+    for (const { name, partitionIndexes } of topics ?? [])
+      for (const index of partitionIndexes)
+        wanted?.set(name, (wanted.get(name) ?? new Set<number>()).add(index))
+  }
+  return byGroup
+}
+
+function* fetchOffsets(
+  exchange: Exchange,
+  group: string,
+  wanted: Wanted,
+  requireStable: boolean,
+): Task<FetchedGroup> {
+  const topics =
+    wanted &&
+    Array.from(wanted, ([name, indexes]) => ({
+      name,
+      partitions: Array.from(indexes, (partitionIndex) => ({ partitionIndex })),
+    }))
+  // Java consumers before 2.2 use the empty name if they have no `group.id`, and cannot read at all after an error here.
+  // No group has that name, so it has no offsets.
+  if (group === '') {
+    const none = { committedOffset: -1, metadata: '', errorCode: NONE }
+    return { groupId: group, errorCode: NONE, topics: withEach(topics ?? [], none) }
+  }
+  const body = { topics, requireStable }
+  const outcome = yield* attempt(exchange, 'kafka-fetch-offsets', { group, body }, handleFetch)
+  if ('value' in outcome) return { groupId: group, errorCode: NONE, topics: outcome.value }
+  const errorCode = groupErrorOf(outcome.error)
+  // Version 1 of OffsetFetch has no top-level error code, so report the error for each requested partition.
+  const failed = exchange.version === 1 ? (topics ?? []) : []
+  return {
+    groupId: group,
+    errorCode,
+    topics: withEach(failed, { committedOffset: -1, metadata: '', errorCode }),
+  }
+}
+
+/** With `requireStable`, a partition for which an open transaction has an offset gets UNSTABLE_OFFSET_COMMIT. */
 function* handleFetch(
   context: Context,
-  request: ApiRequest<'kafka-fetch-offsets'>,
-): ReplyTask<'kafka-fetch-offsets'> {
+  request: KafkaCall<{
+    readonly topics: KafkaPartitions | undefined
+    readonly requireStable: boolean
+  }>,
+): Task<FetchedGroup['topics']> {
   const { group, body } = request
   // Stale metadata could hide the offsets of a new topic, or return those of a deleted topic with the same name.
   yield* whileCoordinating(context, synchronize(context))
@@ -265,13 +313,13 @@ function visiblePartitions(
 
 function* handleDelete(
   context: Context,
-  request: ApiRequest<'kafka-delete-offsets'>,
-): ReplyTask<'kafka-delete-offsets'> {
+  request: KafkaCall<KafkaRequest<'OffsetDelete'>>,
+): Task<KafkaResponse<'OffsetDelete'>> {
   const { group } = request
   yield* whileCoordinating(context, synchronize(context))
   if (protocolOf(context, group) === 'native')
     throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
-  const topics = yield* resolve(context, request, 'describe', request.body)
+  const topics = yield* resolve(context, request, 'describe', request.body.topics)
   const emptied = yield* askCoordinator(context, (groups, transactions) => {
     const found = groups.describe(group)
     if (found === undefined) return new QuorateError('QUORATE_UNKNOWN_GROUP')
@@ -286,14 +334,37 @@ function* handleDelete(
   if (emptied instanceof QuorateError) throw emptied
   for (const topicId of emptied)
     yield* whileCoordinating(context, unregisterKafkaGroup(context, group, topicId))
-  return topics
+  return { errorCode: NONE, topics }
 }
 
-export const kafkaGroupOffsetsModule = handlerModule(
-  {
-    'kafka-commit-offsets': handleCommit,
-    'kafka-fetch-offsets': handleFetch,
-    'kafka-delete-offsets': handleDelete,
+export const groupOffsetAdapters = {
+  OffsetCommit: oneOperation({
+    verb: 'kafka-commit-offsets',
+    serve: (context, request) =>
+      commitOffsets(context, request, {
+        admit: (groups) => groups.admitCommit(request.group, request.body),
+        store: (offsets, groups, transactions) => {
+          const errorCode = groups.commit(request.group, request.body, offsets)
+          if (errorCode === NONE) transactions.supersede(request.group, offsets)
+          return errorCode
+        },
+      }),
+    failed: (error, { topics }) => ({
+      topics: withEach(topics, { errorCode: groupErrorOf(error) }),
+    }),
+  }),
+
+  *OffsetFetch(exchange, request) {
+    const wanted = wantedByGroup(exchange.version >= 8 ? request.groups : [request])
+    const groups = yield* serveEach(exchange, wanted.keys(), (group) =>
+      fetchOffsets(exchange, group, wanted.get(group), request.requireStable),
+    )
+    return { ...groups[0], groups }
   },
-  [nativeOffsetsMethod, deletedTopicsMethod],
-)
+
+  OffsetDelete: oneOperation({
+    verb: 'kafka-delete-offsets',
+    serve: handleDelete,
+    failed: (error) => ({ errorCode: groupErrorOf(error), topics: [] }),
+  }),
+} satisfies Partial<KafkaAdapters>

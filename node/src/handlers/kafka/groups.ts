@@ -1,13 +1,16 @@
 // Serves the requests of Kafka clients that find, join, leave, describe, list and delete groups. The rules of the group
 // protocol are in partition/kafka/. Kafka clients see a native group as an empty group that they cannot join or change.
+// Each group of a request is a separate operation. A repeated group is answered once, so that a small request cannot
+// cause a huge response.
 
 import { QuorateError } from '@quorate/protocol'
 import type { KafkaGroupDescription, KafkaJoin } from '@quorate/protocol/private'
-import { kafkaErrors } from '../../api/kafka-errors.ts'
-import type { ApiRequest } from '../../api/request.ts'
-import { refusedJoin } from '../../partition/kafka/classic-group.ts'
+import { groupErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
+import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
+import { refusedJoin, refusedSync } from '../../partition/kafka/classic-group.ts'
 import { deadlineIn, type Task, unwrap } from '../../scheduling/task.ts'
-import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import type { Needs } from '../common/context.ts'
+import { hostOf } from '../common/fetch-starts.ts'
 import { adminDeadline, catchUp, propose, synchronize } from '../common/metadata.ts'
 import { seesGroup } from '../common/visibility.ts'
 import {
@@ -20,10 +23,15 @@ import {
 } from './coordinator.ts'
 import { deleteAtCoordinator } from './group-admin.ts'
 import { brokerOf } from './metadata.ts'
+import { attempt, type KafkaCall, oneOperation, serveEach } from './operations.ts'
 import { nativeGroupNames, protocolOf, unregisterKafkaGroup } from './registration.ts'
+import type { Exchange, KafkaAdapters } from './session.ts'
 
 type Context = Needs<'cluster' | 'guard' | 'host' | 'kafka' | 'metadata' | 'metadataLog'>
 
+const { NONE, COORDINATOR_NOT_AVAILABLE } = kafkaErrors
+const keyTypes = { group: 0, transaction: 1 }
+const noBroker = { nodeId: -1, host: '', port: -1 }
 /**
  * How long a request waits for a group coordinator to be elected. Answering with an error at once would be slower,
  * because some clients pause for seconds before they ask again.
@@ -35,6 +43,12 @@ const nativeGroup: KafkaGroupDescription = {
   protocolType: '',
   protocolData: '',
   members: [],
+}
+const unknownGroup = { ...nativeGroup, groupState: 'Dead' }
+
+/** Translates an error of SyncGroup or Heartbeat, for which clients do not expect COORDINATOR_LOAD_IN_PROGRESS. */
+function memberErrorOf(error: QuorateError): number {
+  return error.code === 'QUORATE_OVERLOADED' ? COORDINATOR_NOT_AVAILABLE : groupErrorOf(error)
 }
 
 /** Returns the coordinator's node. The first call in a cluster creates the topic `$kafka`. */
@@ -48,6 +62,30 @@ function* electedCoordinator(context: Context): Task<string> {
       throw new QuorateError('QUORATE_NO_LEADER', unwrap(outcome).reply.error?.detail)
   }
   return yield* coordinatorNode(context, yield* deadlineIn(electionWaitMs))
+}
+
+function* coordinatorBroker(context: Context) {
+  const broker = brokerOf(context, yield* electedCoordinator(context))
+  if (broker !== undefined) return broker
+  throw new QuorateError(
+    'QUORATE_NO_LEADER',
+    'the node that coordinates Kafka groups has no Kafka port; start every node with --kafka-listen',
+  )
+}
+
+function* findCoordinator(exchange: Exchange, keyType: number) {
+  if (keyType !== keyTypes.group && keyType !== keyTypes.transaction) {
+    const errorMessage = `coordinators of key type ${keyType} are not served by quorate`
+    return { ...noBroker, errorCode: kafkaErrors.INVALID_REQUEST, errorMessage }
+  }
+  const outcome = yield* attempt(
+    exchange,
+    'kafka-find-coordinator',
+    { body: undefined },
+    coordinatorBroker,
+  )
+  if ('value' in outcome) return { ...outcome.value, errorCode: NONE }
+  return { ...noBroker, errorCode: COORDINATOR_NOT_AVAILABLE, errorMessage: outcome.error.message }
 }
 
 /**
@@ -66,73 +104,128 @@ function newMemberId({ host }: Needs<'host'>, { groupInstanceId, clientId }: Kaf
 
 function* handleJoin(
   context: Context,
-  { caller, group, body }: ApiRequest<'kafka-join-group'>,
-): ReplyTask<'kafka-join-group'> {
+  { caller, exchange, group, body }: KafkaCall<KafkaRequest<'JoinGroup'>>,
+): Task<KafkaResponse<'JoinGroup'>> {
   // Refresh the metadata before refusing the name of a native group, which may just have been removed. Clients do not
   // retry after INCONSISTENT_GROUP_PROTOCOL.
   if (protocolOf(context, group) === 'native') yield* catchUp(context)
   if (protocolOf(context, group) === 'native')
     return refusedJoin(kafkaErrors.INCONSISTENT_GROUP_PROTOCOL, body.memberId)
-  const newId = newMemberId(context, body)
+  const { version, clientId } = exchange
+  const join = { ...body, version, clientId, clientHost: hostOf(caller) }
+  const newId = newMemberId(context, join)
   return yield* awaitCoordinator(context, caller, (groups, answer) =>
-    groups.join(group, body, newId, answer),
+    groups.join(group, join, newId, answer),
   )
 }
 
-function* handleList(
-  context: Context,
-  request: ApiRequest<'kafka-list-groups'>,
-): ReplyTask<'kafka-list-groups'> {
-  yield* catchUp(context)
-  const native = new Set(nativeGroupNames(context))
-  if (native.size === 0 && !hasKafkaTopic(context)) return []
-  if ((yield* electedCoordinator(context)) !== context.cluster.self) return []
-  const listed = yield* askCoordinator(context, (groups) => groups.list())
-  return [
-    ...listed.filter(({ groupId }) => !native.has(groupId)),
-    ...Array.from(native, (groupId) => ({ ...nativeGroup, groupId })),
-  ].filter(({ groupId }) => seesGroup(context, request, groupId))
+function* describe(context: Context, { group }: KafkaCall) {
+  if (protocolOf(context, group) === 'native') return nativeGroup
+  return (yield* askCoordinator(context, (groups) => groups.describe(group))) ?? unknownGroup
 }
 
-function* handleDelete(
+/** Turns a filter of ListGroups into a predicate. An empty filter allows everything. */
+function filterOf(values: readonly string[]): (value: string) => boolean {
+  const allowed = new Set(values.map((value) => value.toLowerCase()))
+  return (value) => allowed.size === 0 || allowed.has(value.toLowerCase())
+}
+
+/** Only the coordinator lists groups, because clients ask every broker. */
+function* handleList(
   context: Context,
-  { group }: ApiRequest<'kafka-delete-group'>,
-): ReplyTask<'kafka-delete-group'> {
+  request: KafkaCall<KafkaRequest<'ListGroups'>>,
+): Task<KafkaResponse<'ListGroups'>> {
+  yield* catchUp(context)
+  const native = new Set(nativeGroupNames(context))
+  const mayHaveGroups = native.size > 0 || hasKafkaTopic(context)
+  if (!mayHaveGroups || (yield* electedCoordinator(context)) !== context.cluster.self)
+    return { errorCode: NONE, groups: [] }
+  const listed = yield* askCoordinator(context, (groups) => groups.list())
+  const hasState = filterOf(request.body.statesFilter)
+  const hasType = filterOf(request.body.typesFilter)
+  const groups = [
+    ...listed.filter(({ groupId }) => !native.has(groupId)),
+    ...Array.from(native, (groupId) => ({ ...nativeGroup, groupId })),
+  ]
+    .filter(({ groupId }) => seesGroup(context, request, groupId))
+    .map((group) => ({ ...group, groupType: 'classic' }))
+    .filter(({ groupState, groupType }) => hasState(groupState) && hasType(groupType))
+  return { errorCode: NONE, groups }
+}
+
+function* handleDelete(context: Context, { group }: KafkaCall): Task {
   const protocol = protocolOf(context, group)
   if (protocol === 'native') throw new QuorateError('QUORATE_GROUP_CONFIG_MISMATCH')
   const errorCode = yield* deleteAtCoordinator(context, group)
   if (errorCode === kafkaErrors.NON_EMPTY_GROUP) throw new QuorateError('QUORATE_GROUP_IN_USE')
   // Report an unknown group only if the metadata does not have it either. An interrupted deletion leaves a group
   // registered but unknown to the coordinator, and this request then completes that deletion.
-  if (errorCode !== kafkaErrors.NONE && protocol === undefined)
-    throw new QuorateError('QUORATE_UNKNOWN_GROUP')
+  if (errorCode !== NONE && protocol === undefined) throw new QuorateError('QUORATE_UNKNOWN_GROUP')
   yield* whileCoordinating(context, unregisterKafkaGroup(context, group))
 }
 
-export const kafkaGroupsModule = handlerModule({
-  *'kafka-find-coordinator'(context) {
-    const broker = brokerOf(context, yield* electedCoordinator(context))
-    if (broker !== undefined)
-      return { nodeId: broker.brokerId, host: broker.host, port: broker.port }
-    throw new QuorateError(
-      'QUORATE_NO_LEADER',
-      'the node that coordinates Kafka groups has no Kafka port; start every node with --kafka-listen',
-    )
+export const groupAdapters = {
+  *FindCoordinator(exchange, { keyType, coordinatorKeys }) {
+    const found = yield* findCoordinator(exchange, keyType)
+    return { ...found, coordinators: coordinatorKeys.map((key) => ({ ...found, key })) }
   },
-  'kafka-join-group': handleJoin,
-  'kafka-sync-group': (context, { caller, group, body }) =>
-    awaitCoordinator(context, caller, (groups, answer) => groups.sync(group, body, answer)),
-  *'kafka-heartbeat'(context, { group, body }) {
-    if (localCoordinator(context).acceptsHeartbeat(group, body))
-      return { errorCode: kafkaErrors.NONE }
-    return { errorCode: yield* askCoordinator(context, (groups) => groups.heartbeat(group, body)) }
+
+  JoinGroup: oneOperation({
+    verb: 'kafka-join-group',
+    serve: handleJoin,
+    failed: (error, { memberId }) => refusedJoin(groupErrorOf(error), memberId),
+  }),
+
+  SyncGroup: oneOperation({
+    verb: 'kafka-sync-group',
+    serve: (context, { caller, group, body }) =>
+      awaitCoordinator(context, caller, (groups, answer) => groups.sync(group, body, answer)),
+    failed: (error) => refusedSync(memberErrorOf(error)),
+  }),
+
+  Heartbeat: oneOperation({
+    verb: 'kafka-heartbeat',
+    *serve(context, { group, body }) {
+      if (localCoordinator(context).acceptsHeartbeat(group, body)) return { errorCode: NONE }
+      return {
+        errorCode: yield* askCoordinator(context, (groups) => groups.heartbeat(group, body)),
+      }
+    },
+    failed: (error) => ({ errorCode: memberErrorOf(error) }),
+  }),
+
+  LeaveGroup: oneOperation({
+    verb: 'kafka-leave-group',
+    *serve(context, { exchange, group, body }) {
+      const hasList = exchange.version >= 3
+      const members = hasList ? body.members : [{ memberId: body.memberId, groupInstanceId: null }]
+      const reply = yield* askCoordinator(context, (groups) => groups.leave(group, members))
+      return hasList ? reply : (reply.members[0] ?? reply)
+    },
+    failed: (error) => ({ errorCode: groupErrorOf(error) }),
+  }),
+
+  ListGroups: oneOperation({
+    verb: 'kafka-list-groups',
+    serve: handleList,
+    failed: () => ({ errorCode: COORDINATOR_NOT_AVAILABLE, groups: [] }),
+  }),
+
+  *DescribeGroups(exchange, body) {
+    const groups = yield* serveEach(exchange, new Set(body.groups), function* (group) {
+      const outcome = yield* attempt(exchange, 'kafka-describe-group', { group, body }, describe)
+      if ('value' in outcome) return { ...outcome.value, groupId: group, errorCode: NONE }
+      const errorCode = groupErrorOf(outcome.error)
+      return { ...unknownGroup, groupState: '', groupId: group, errorCode }
+    })
+    return { groups }
   },
-  'kafka-leave-group': (context, { group, body }) =>
-    askCoordinator(context, (groups) => groups.leave(group, body)),
-  *'kafka-describe-group'(context, { group }) {
-    if (protocolOf(context, group) === 'native') return nativeGroup
-    return yield* askCoordinator(context, (groups) => groups.describe(group))
+
+  *DeleteGroups(exchange, body) {
+    const results = yield* serveEach(exchange, new Set(body.groupNames), function* (group) {
+      const outcome = yield* attempt(exchange, 'kafka-delete-group', { group, body }, handleDelete)
+      return { groupId: group, errorCode: 'value' in outcome ? NONE : groupErrorOf(outcome.error) }
+    })
+    return { results }
   },
-  'kafka-list-groups': handleList,
-  'kafka-delete-group': handleDelete,
-})
+} satisfies Partial<KafkaAdapters>

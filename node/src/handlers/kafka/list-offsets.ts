@@ -1,23 +1,42 @@
-// `kafka-list-offsets` finds the start or the end of partitions, or the first record with a given timestamp or a later
-// one. Every answer is linearizable and exact. partition/reading/timestamp-search.ts does the search.
+// Serves ListOffsets and OffsetForLeaderEpoch. They find the start or the end of partitions, or the first record with a
+// given timestamp or a later one. Every answer is linearizable and exact. partition/reading/timestamp-search.ts searches.
 
 import type { ErrorCode } from '@quorate/protocol'
-import type { KafkaFoundOffset, KafkaOffsetQuery } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
-import type { ApiRequest } from '../../api/request.ts'
 import { all, type Task } from '../../scheduling/task.ts'
-import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import type { Needs } from '../common/context.ts'
+import { attempt, type KafkaCall } from './operations.ts'
 import {
   confirmedEnd,
   confirmedPosition,
+  inOrder,
+  type KafkaPartition,
   type LocalPartition,
   locate,
   type PartitionsContext,
 } from './partitions.ts'
+import type { KafkaAdapters } from './session.ts'
 import { passBarrier } from './transaction-barrier.ts'
 
 type Context = PartitionsContext & Needs<'held'>
-type Request = ApiRequest<'kafka-list-offsets'>
+type Request = KafkaCall<readonly KafkaOffsetQuery[]>
+
+interface KafkaOffsetQuery extends KafkaPartition {
+  /**
+   * The position to find: a timestamp, -1 for the latest offset, -2 for the earliest or -3 for the record with the highest
+   * timestamp, as in ListOffsets. `next` asks for the offset that the next record will get. That differs from the latest
+   * offset only while the log ends with the gap in the offsets that a restore leaves.
+   */
+  readonly at: number | 'next'
+  /** If true, the latest offset of a compacted topic is found only after the Kafka transactions held there have ended. */
+  readonly awaitsTransactions?: boolean
+}
+
+interface KafkaFoundOffset {
+  readonly errorCode: number
+  readonly offset: number
+  readonly timestamp?: number
+}
 
 /** The special values of a query. Later versions of ListOffsets have further ones. */
 const [latest, earliest, highestTimestamp] = [-1, -2, -3]
@@ -31,7 +50,7 @@ const found = (offset: number, timestamp = -1): KafkaFoundOffset => ({
 })
 const failed = (errorCode: number): KafkaFoundOffset => ({ errorCode, offset: -1 })
 
-function* handleListOffsets(context: Context, request: Request): ReplyTask<'kafka-list-offsets'> {
+function* handleListOffsets(context: Context, request: Request): Task<KafkaFoundOffset[]> {
   const partitions = yield* context.shares.paced(
     request.caller,
     locate(context, request, 'describe', request.body),
@@ -89,4 +108,52 @@ function searchErrorOf(code: ErrorCode): number {
   return kafkaErrorOf({ code })
 }
 
-export const kafkaListOffsetsModule = handlerModule({ 'kafka-list-offsets': handleListOffsets })
+export const listOffsetsAdapters = {
+  *ListOffsets(exchange, request) {
+    const body = request.topics.flatMap((topic) =>
+      topic.partitions.map(({ partitionIndex, timestamp }) => ({
+        topic,
+        partition: partitionIndex,
+        at: timestamp,
+        awaitsTransactions: request.isolationLevel === 0,
+      })),
+    )
+    const outcome = yield* attempt(exchange, 'kafka-list-offsets', { body }, handleListOffsets)
+    const next = inOrder(outcome, { offset: -1 })
+    const topics = request.topics.map(({ name, partitions }) => ({
+      name,
+      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...next() })),
+    }))
+    return { topics }
+  },
+
+  /**
+   * Consumers send this request when a partition's leader changes, to learn whether records that they have read were
+   * truncated. That never happens in quorate, so they are told that their epoch has no end. A consumer that is beyond
+   * the end of the log has its position from elsewhere, such as a deleted topic with the same name. If it were told the
+   * end, it would continue there and skip all records. Instead its next fetch is out of range, and `auto.offset.reset`
+   * applies. Tools send no `currentLeaderEpoch`, and get the end of the log, whichever epoch they request.
+   */
+  *OffsetForLeaderEpoch(exchange, request) {
+    const body = request.topics.flatMap(({ topic: name, partitions }) => {
+      const topic = { name }
+      return partitions.map(({ partition }) => ({ topic, partition, at: 'next' as const }))
+    })
+    const outcome = yield* attempt(exchange, 'kafka-list-offsets', { body }, handleListOffsets)
+    const next = inOrder(outcome, { offset: -1 })
+    const topics = request.topics.map(({ topic, partitions }) => ({
+      topic,
+      partitions: partitions.map(({ partition, currentLeaderEpoch, leaderEpoch }) => {
+        const { errorCode, offset } = next()
+        const isUnbounded = offset >= 0 && currentLeaderEpoch >= 0
+        return {
+          errorCode,
+          partition,
+          leaderEpoch: offset < 0 ? -1 : leaderEpoch,
+          endOffset: isUnbounded ? Number.MAX_SAFE_INTEGER : offset,
+        }
+      }),
+    }))
+    return { topics }
+  },
+} satisfies Partial<KafkaAdapters>

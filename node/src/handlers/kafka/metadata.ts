@@ -1,23 +1,18 @@
-// `kafka-metadata` tells Kafka clients which brokers exist and which of them leads each partition. It describes known
-// topics from this node's copy of the metadata, so it works while the metadata log has no leader. That matters in a
-// failover: clients find new leaders only through this request, and the failed node may also have led the metadata log.
+// Serves Metadata and DescribeCluster, which tell Kafka clients which brokers exist and which of them leads each partition.
+// Known topics are described from this node's copy of the metadata, even while the metadata log has no leader. That matters
+// in a failover: clients find new leaders only through Metadata, and the failed node may also have led the metadata log.
 // A topic is reported as unknown only after a linearizable read has confirmed that.
 
-import { isLetterTopic, QuorateError, validTopicName } from '@quorate/protocol'
-import type {
-  KafkaBroker,
-  KafkaPartitionRoute,
-  KafkaTopicReference,
-  KafkaTopicRoute,
-} from '@quorate/protocol/private'
-import type { ApiRequest } from '../../api/request.ts'
+import { type ErrorCode, isLetterTopic, QuorateError, validTopicName } from '@quorate/protocol'
+import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
+import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/state.ts'
 import { mapInSteps } from '../../scheduling/steps.ts'
 import { all, deadlineIn, type Task, within } from '../../scheduling/task.ts'
 import { parseAddress } from '../../text/address.ts'
 import type { Authorizing } from '../common/authorize.ts'
-import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import type { Needs } from '../common/context.ts'
 import {
   adminDeadline,
   isMajorityUp,
@@ -27,18 +22,25 @@ import {
 import { createOnProduce, mayCreate } from '../common/topic-lookup.ts'
 import { awaitUsable } from '../topics/await-usable.ts'
 import { membersOf } from '../topics/describe.ts'
+import { type KafkaCall, oneOperation, ready } from './operations.ts'
+import type { KafkaAdapters } from './session.ts'
 import { kafkaDefaults } from './topic-configs.ts'
 import {
   findKafkaTopic,
   isReservedName,
+  type KafkaTopicReference,
   kafkaNameOf,
+  referencesOf,
   topicRefusal,
   uuidOf,
   visibleKafkaTopic,
 } from './topic-names.ts'
 
 type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'shares'>
-type Request = ApiRequest<'kafka-metadata'>
+type Request = KafkaCall<KafkaRequest<'Metadata'>>
+type Response = KafkaResponse<'Metadata'>
+type Broker = Response['brokers'][number]
+type TopicRoute = Response['topics'][number]
 
 /** The timeout for refreshing the metadata if the node can answer at least part of the request from its own copy. */
 const briefReadMs = 250
@@ -51,38 +53,48 @@ const createdAtOnce = 16
  */
 const failedBrokerListedMs = 10_000
 
-function* handleMetadata(context: Context, request: Request): ReplyTask<'kafka-metadata'> {
-  const { cluster } = context
+function* handleMetadata(context: Context, request: Request): Task<Response> {
+  const { exchange } = request
   const { topics: asked } = request.body
-  const topics = yield* asked === 'all'
+  const wantsAll = asked === null || (asked.length === 0 && exchange.version === 0)
+  const topics = yield* wantsAll
     ? allRoutes(context, request)
-    : routesOf(context, request, asked)
+    : routesOf(context, request, referencesOf(asked))
+  // A node that is cut off disconnects the client, which would otherwise keep asking it instead of another broker.
+  if (!reachesMetadataQuorum(context) && topics.length > 0 && !topics.some(hasLeader))
+    exchange.dismiss('this node cannot reach a quorum, and knows no leader of the requested topics')
+  return { ...clusterOf(context), topics }
+}
+
+function hasLeader({ partitions }: TopicRoute): boolean {
+  return partitions.some(({ leaderId }) => leaderId !== -1)
+}
+
+function clusterOf(context: Context) {
+  const { cluster } = context
   const nodes = cluster.nodeIds()
-  const brokersOf = (ids: readonly string[]): KafkaBroker[] =>
-    ids.flatMap((node) => brokerOf(context, node) ?? []).sort((a, b) => a.brokerId - b.brokerId)
+  const brokersOf = (ids: readonly string[]): Broker[] =>
+    ids.flatMap((node) => brokerOf(context, node) ?? []).sort((a, b) => a.nodeId - b.nodeId)
   const up = brokersOf(nodes.filter((node) => cluster.isUp(node)))
-  const isInMinority = !reachesMetadataQuorum(context)
   const isListed = (node: string): boolean =>
     cluster.isUp(node) || cluster.wasLostWithin(node, failedBrokerListedMs)
   return {
     clusterId: context.metadata().clusterId,
-    controllerId: up[0]?.brokerId ?? -1,
+    controllerId: up[0]?.nodeId ?? -1,
     // A node that is cut off from the metadata quorum lists all brokers. Those that it cannot reach may be healthy, and
     // clients forget any broker that is not listed.
-    brokers: brokersOf(isInMinority ? nodes : nodes.filter(isListed)),
-    isInMinority,
-    topics,
+    brokers: brokersOf(reachesMetadataQuorum(context) ? nodes.filter(isListed) : nodes),
   }
 }
 
 /** Returns a node as Kafka clients know it, or undefined if it does not serve them. The node may be down. */
-export function brokerOf(context: Needs<'metadata'>, node: string): KafkaBroker | undefined {
+export function brokerOf(context: Needs<'metadata'>, node: string): Broker | undefined {
   const { kafka, zone = null } = context.metadata().nodeById(node) ?? {}
   if (!kafka?.address) return undefined
-  return { brokerId: kafka.brokerId, ...parseAddress(kafka.address), rack: zone }
+  return { nodeId: kafka.brokerId, ...parseAddress(kafka.address), rack: zone }
 }
 
-function* allRoutes(context: Context, request: Request): Task<KafkaTopicRoute[]> {
+function* allRoutes(context: Context, request: Request): Task<TopicRoute[]> {
   yield* readWithin(context, briefReadMs)
   const routes = mapInSteps(context.metadata().topics(), ({ id }) => {
     // Look the topic up again, because other work runs between the steps and may change or delete it.
@@ -96,25 +108,49 @@ function* routesOf(
   context: Context,
   request: Request,
   wanted: readonly KafkaTopicReference[],
-): Task<KafkaTopicRoute[]> {
+): Task<TopicRoute[]> {
+  const find = yield* topicFinder(context, request, wanted, request.body.allowAutoTopicCreation)
+  const routes = mapInSteps(wanted, (asked): TopicRoute => {
+    const found = find(asked)
+    if (typeof found !== 'string') return routeOf(context, found)
+    const errorCode = kafkaErrorOf(
+      { code: found },
+      {
+        QUORATE_NO_LEADER: 'LEADER_NOT_AVAILABLE',
+        ...('uuid' in asked && { QUORATE_UNKNOWN_TOPIC: 'UNKNOWN_TOPIC_ID' }),
+      },
+    )
+    const noName = request.exchange.version >= 12 ? null : ''
+    const topic = 'name' in asked ? asked : { name: noName, topicId: asked.uuid }
+    return { errorCode, ...topic, partitions: [] }
+  })
+  return yield* context.shares.paced(request.caller, routes)
+}
+
+/**
+ * Refreshes the metadata if one of the topics is missing, and creates such topics if `create` is set. Returns a function
+ * that authorizes and looks up one of the topics.
+ */
+export function* topicFinder(
+  context: Context,
+  request: KafkaCall,
+  wanted: readonly KafkaTopicReference[],
+  create: boolean,
+): Task<(asked: KafkaTopicReference) => TopicMetadata | ErrorCode> {
   const isMissing = (asked: KafkaTopicReference): boolean => !findKafkaTopic(context, asked)
   const missing = wanted.filter(isMissing)
   const readMs = missing.length < wanted.length ? briefReadMs : limits.peerQuestionTimeoutMs
   const isCurrent = missing.length === 0 || (yield* readWithin(context, readMs))
   const names = missing.filter(isMissing).flatMap((asked) => ('name' in asked ? asked.name : []))
-  const pending =
-    isCurrent && request.body.create ? yield* createMissing(context, request, names) : undefined
-  const routes = mapInSteps(wanted, (asked): KafkaTopicRoute => {
+  const pending = isCurrent && create ? yield* createMissing(context, request, names) : undefined
+  return (asked) => {
     const topic = findKafkaTopic(context, asked)
     const name = 'name' in asked ? asked.name : topic && kafkaNameOf(topic)
     const refusal =
       name === undefined ? undefined : topicRefusal(context, request, 'describe', name)
-    if (refusal !== undefined) return { asked, error: refusal.code }
-    if (topic !== undefined) return routeOf(context, topic)
     const isUnknown = isCurrent && !pending?.has(name ?? '')
-    return { asked, error: isUnknown ? 'QUORATE_UNKNOWN_TOPIC' : 'QUORATE_NO_LEADER' }
-  })
-  return yield* context.shares.paced(request.caller, routes)
+    return refusal?.code ?? topic ?? (isUnknown ? 'QUORATE_UNKNOWN_TOPIC' : 'QUORATE_NO_LEADER')
+  }
 }
 
 /** Tries a linearizable read of the metadata, and returns true if it has succeeded. */
@@ -131,7 +167,7 @@ function* readWithin(context: Context, timeMs: number): Task<boolean> {
  */
 function* createMissing(
   context: Context,
-  request: Request,
+  request: KafkaCall,
   names: readonly string[],
 ): Task<ReadonlySet<string>> {
   const checks = mapInSteps(names, (name) =>
@@ -153,10 +189,11 @@ function* createMissing(
   return pending
 }
 
-function routeOf(context: Context, topic: TopicMetadata): KafkaTopicRoute {
+function routeOf(context: Context, topic: TopicMetadata): TopicRoute {
   return {
+    errorCode: kafkaErrors.NONE,
     name: kafkaNameOf(topic),
-    uuid: uuidOf(context, topic),
+    topicId: uuidOf(context, topic),
     isInternal: isLetterTopic(topic.name),
     partitions: topic.partitions.map((places) => partitionRoute(context, topic.id, places)),
   }
@@ -166,7 +203,7 @@ function partitionRoute(
   context: Context,
   topicId: number,
   places: TopicPartition,
-): KafkaPartitionRoute {
+): TopicRoute['partitions'][number] {
   const { cluster } = context
   const { nodes } = context.metadata().state
   const isLive = (node: string): boolean => cluster.isUp(node) && !!nodes.get(node)?.kafka?.address
@@ -180,6 +217,7 @@ function partitionRoute(
   const isCutOff = !isMajorityUp(context, members) && !reachesMetadataQuorum(context)
   const [leaderId = -1] = leader !== undefined && isLive(leader) && !isCutOff ? idsOf([leader]) : []
   return {
+    errorCode: leaderId === -1 ? kafkaErrors.LEADER_NOT_AVAILABLE : kafkaErrors.NONE,
     partitionIndex: places.partition,
     leaderId,
     // The leader epoch is the Raft term, or -1 if that term has no known leader. Such a term may come from an isolated
@@ -191,4 +229,22 @@ function partitionRoute(
   }
 }
 
-export const kafkaMetadataModule = handlerModule({ 'kafka-metadata': handleMetadata })
+/** Closes the connection, which makes the client ask another broker. A Metadata response has no top-level error code. */
+function disconnect(error: QuorateError): never {
+  throw error
+}
+
+export const metadataAdapters = {
+  Metadata: oneOperation({ verb: 'kafka-metadata', serve: handleMetadata, failed: disconnect }),
+
+  /** Without this API, Java's client asks for the cluster's authorized operations in a Metadata version that lacks them. */
+  DescribeCluster: oneOperation({
+    verb: 'kafka-metadata',
+    serve(context) {
+      const { brokers, ...cluster } = clusterOf(context)
+      const listed = brokers.map(({ nodeId, ...broker }) => ({ brokerId: nodeId, ...broker }))
+      return ready({ ...cluster, errorCode: kafkaErrors.NONE, brokers: listed })
+    },
+    failed: disconnect,
+  }),
+} satisfies Partial<KafkaAdapters>

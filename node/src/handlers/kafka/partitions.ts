@@ -1,11 +1,13 @@
 // Finds and authorizes the partitions that a Kafka request names, and reaches their replicas on this node. Requests about
-// records are never forwarded, because Kafka clients connect to each leader themselves.
+// records are never forwarded, because Kafka clients connect to each leader themselves. Kafka's messages list partitions
+// by topic. An adapter flattens them, so that the work can be paced and rotated, and puts the results back with `inOrder`.
 
 import type { ActorRef } from '@quorate/actors'
-import { type KafkaPartition, onTopic, type TopicUse } from '@quorate/protocol/private'
+import { onTopic, type TopicUse } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
-import type { AnyRequest } from '../../api/request.ts'
+import type { AnyRequest, CallResult } from '../../api/request.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
+import { required } from '../../observe/invariants.ts'
 import type { PartitionMessage } from '../../partition/interface/partition-message.ts'
 import type { LogBrowser } from '../../partition/reading/log-browser.ts'
 import type { OffsetPosition, OffsetsAnswer } from '../../partition/reading/positions.ts'
@@ -14,15 +16,36 @@ import { type Task, waitFor } from '../../scheduling/task.ts'
 import type { StoredBatch } from '../../storage/log/compound-entry.ts'
 import { type Authorizing, refusalOf } from '../common/authorize.ts'
 import type { Needs } from '../common/context.ts'
-import { findKafkaTopic, nativeNameOf } from './topic-names.ts'
+import { findKafkaTopic, type KafkaTopicReference, nativeNameOf } from './topic-names.ts'
 
 export type PartitionsContext = Authorizing & Needs<'replicas' | 'shares'>
+
+/** A partition as a Kafka client names it. */
+export interface KafkaPartition {
+  readonly topic: KafkaTopicReference
+  readonly partition: number
+}
 
 export interface LocalPartition {
   readonly topic: TopicMetadata
   readonly partition: number
   /** Each `send` looks the replica up again, because one that is being removed would drop the message unanswered. */
   readonly replica: Pick<ActorRef<PartitionMessage>, 'send'>
+}
+
+/**
+ * Returns a function that gives the result of the next partition. If the whole operation has failed, every partition
+ * gets that error. A missing quorum is reported as NOT_LEADER_OR_FOLLOWER, so that the client refreshes its metadata.
+ */
+export function inOrder<Result extends { readonly errorCode: number }>(
+  outcome: CallResult<readonly Result[]>,
+  failure: Omit<Result, 'errorCode'>,
+): () => Result {
+  let index = 0
+  if ('value' in outcome)
+    return () => required(outcome.value[index++], 'each partition has a result')
+  const errorCode = kafkaErrorOf(outcome.error, { QUORATE_NO_QUORUM: 'NOT_LEADER_OR_FOLLOWER' })
+  return () => ({ ...failure, errorCode }) as Result
 }
 
 /**

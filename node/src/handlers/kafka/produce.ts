@@ -1,30 +1,26 @@
-// `kafka-produce` validates and appends the record batches of a Kafka producer. It translates each partition's answer
-// into an error code after which a Kafka client can safely retry or give up. `kafka-hold-batches` does the same for a
-// transactional producer, whose batches the partitions hold until the commit.
+// Serves Produce, which validates and appends the record batches of a Kafka producer. It translates each partition's
+// answer into an error code after which a Kafka client can safely retry or give up. The batches of a transactional
+// producer are held by the partitions until the commit.
 
 import {
   type BatchHeader,
   type Chunks,
+  emptyChunks,
   QuorateError,
   readBatchHeader,
   type WriteResult,
 } from '@quorate/protocol'
-import {
-  type KafkaWrite,
-  type KafkaWritten,
-  validateKafkaBatch,
-  withoutTransactionalFlag,
-} from '@quorate/protocol/private'
+import { validateKafkaBatch, withoutTransactionalFlag } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
-import type { ApiRequest } from '../../api/request.ts'
+import type { KafkaRequest } from '../../doors/kafka/wire/messages.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { Resumption } from '../../partition/eviction/evictions.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import { runTask, Signal, type Task, waitFor } from '../../scheduling/task.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
-import { handlerModule, type Needs } from '../common/context.ts'
+import type { Needs } from '../common/context.ts'
 import { writeRefusal } from '../common/topic-lookup.ts'
 import { shownError } from '../common/visibility.ts'
 import {
@@ -34,18 +30,30 @@ import {
   type Refusals,
 } from './compressed-batches.ts'
 import { HeldContents } from './held-contents.ts'
+import { attempt, type KafkaCall } from './operations.ts'
 import {
   confirmedPosition,
+  inOrder,
   type LocalPartition,
   locate,
   type PartitionsContext,
 } from './partitions.ts'
+import type { Exchange, KafkaAdapters } from './session.ts'
 import { lookUpTransaction, type TransactionOf } from './transaction-lookup.ts'
-import { noteArrival, noteStored, noteUnknown, streamKey } from './unknown-producers.ts'
+import {
+  type KafkaWrite,
+  type KafkaWritten,
+  noteArrival,
+  noteStored,
+  noteUnknown,
+  streamKey,
+} from './unknown-producers.ts'
 import { WriteWindow } from './write-window.ts'
 
 type Context = PartitionsContext & CheckContext & Needs<'host' | 'peers'>
-type Request = ApiRequest<'kafka-produce'> | ApiRequest<'kafka-hold-batches'>
+type Request = KafkaCall<{ readonly writes: readonly KafkaWrite[] }>
+type HoldRequest = KafkaCall<Request['body'] & { readonly transactionalId: string }>
+type Respond = (results: readonly KafkaWritten[]) => void
 type WriteAnswer = Pick<WriteResult, 'error' | 'detail' | 'offset' | 'duplicate'>
 
 const overloaded: WriteAnswer = { error: 'QUORATE_OVERLOADED', offset: -1, duplicate: false }
@@ -57,47 +65,76 @@ const heldContents = new WeakMap<object, HeldContents>()
 /** For each connection, a signal that fires once the latest request that had to wait has started all its writes. */
 const lastStarted = new WeakMap<Caller, Signal>()
 
-function handleProduce(context: Context, request: ApiRequest<'kafka-produce'>): undefined {
-  context.shares.begin(request.caller, locateAndWrite(context, request), request.abort)
+function* produce(
+  exchange: Exchange,
+  { acks, transactionalId }: KafkaRequest<'Produce'>,
+  writes: readonly KafkaWrite[],
+): Task<() => KafkaWritten> {
+  const failure = { baseOffset: -1 }
+  if (Math.abs(acks) > 1)
+    return () => ({ ...failure, errorCode: kafkaErrors.INVALID_REQUIRED_ACKS })
+  if (!transactionalId)
+    return inOrder(
+      yield* attempt(exchange, 'kafka-produce', { body: { writes } }, handleProduce),
+      failure,
+    )
+  const body = { transactionalId, writes }
+  const outcome = yield* attempt(exchange, 'kafka-hold-batches', { body }, handleHoldBatches)
+  if ('error' in outcome && outcome.error.code === 'QUORATE_PERMISSION')
+    return () => ({ ...failure, errorCode: kafkaErrors.TRANSACTIONAL_ID_AUTHORIZATION_FAILED })
+  return inOrder(outcome, failure)
 }
 
-function* locateAndWrite(context: Context, request: ApiRequest<'kafka-produce'>): Steps {
-  const { caller, body: writes } = request
+function handleProduce(context: Context, request: Request): Task<readonly KafkaWritten[]> {
+  return waitFor((respond) =>
+    context.shares.begin(request.caller, locateAndWrite(context, request, respond), request.abort),
+  )
+}
+
+function* locateAndWrite(context: Context, request: Request, respond: Respond): Steps {
+  const { caller } = request
+  const { writes } = request.body
   const partitions = yield* locate(context, request, 'produce', writes)
   const compressed = yield* compressedBatchesOf(writes, partitions)
   if (compressed.length === 0 && lastStarted.get(caller)?.hasFired !== false) {
-    yield* writeAll(context, request, writes, partitions)
+    yield* writeAll(context, request, respond, partitions)
     return
   }
   const scope = { host: context.host, failed: request.abort }
-  runTask(scope, checkAndWrite(context, request, partitions, compressed))
+  runTask(scope, checkAndWrite(context, request, respond, partitions, compressed))
 }
 
 /** Checking a batch can take many turns, during which the connection's later requests must not overtake it. */
 function* checkAndWrite(
   context: Context,
-  request: ApiRequest<'kafka-produce'>,
+  request: Request,
+  respond: Respond,
   partitions: readonly (LocalPartition | number)[],
   compressed: readonly Chunks[],
 ): Task {
-  const { caller, body: writes } = request
+  const { caller } = request
   const [earlier, started] = [lastStarted.get(caller), new Signal()]
   lastStarted.set(caller, started)
   try {
     if (earlier !== undefined) yield* earlier.wait()
     const refusals = yield* checkCompressed(context, caller, compressed, false)
-    yield* context.shares.paced(caller, writeAll(context, request, writes, partitions, refusals))
+    yield* context.shares.paced(caller, writeAll(context, request, respond, partitions, refusals))
   } finally {
     started.fire()
   }
 }
 
-function handleHoldBatches(context: Context, request: ApiRequest<'kafka-hold-batches'>): undefined {
-  runTask({ host: context.host, failed: request.abort }, lookUpAndWrite(context, request))
+function handleHoldBatches(context: Context, request: HoldRequest): Task<readonly KafkaWritten[]> {
+  return waitFor((respond) =>
+    runTask(
+      { host: context.host, failed: request.abort },
+      lookUpAndWrite(context, request, respond),
+    ),
+  )
 }
 
 /** The lookups of a connection's requests run concurrently, but their writes start in the order of the requests. */
-function* lookUpAndWrite(context: Context, request: ApiRequest<'kafka-hold-batches'>): Task {
+function* lookUpAndWrite(context: Context, request: HoldRequest, respond: Respond): Task {
   const { caller } = request
   const { transactionalId, writes } = request.body
   const [earlier, started] = [lastStarted.get(caller), new Signal()]
@@ -114,7 +151,7 @@ function* lookUpAndWrite(context: Context, request: ApiRequest<'kafka-hold-batch
     const refusals = yield* checkCompressed(context, caller, compressed, true)
     yield* context.shares.paced(
       caller,
-      writeAll(context, request, writes, partitions, refusals, transactionOf),
+      writeAll(context, request, respond, partitions, refusals, transactionOf),
     )
   } finally {
     started.fire()
@@ -129,7 +166,7 @@ function shardOf({ topic, partition }: LocalPartition): ShardId {
 function* writeAll(
   context: Context,
   request: Request,
-  writes: readonly KafkaWrite[],
+  respond: Respond,
   partitions: readonly (LocalPartition | number)[],
   refusals?: Refusals,
   transactionOf?: TransactionOf,
@@ -137,15 +174,15 @@ function* writeAll(
   const scope = { host: context.host, failed: request.abort }
   const results: KafkaWritten[] = new Array(partitions.length)
   let open = partitions.length
-  if (open === 0) request.respond(results)
+  if (open === 0) respond(results)
   for (const [index, local] of partitions.entries()) {
     if (index > 0) yield
-    const write = writes[index]!
+    const write = request.body.writes[index]!
     const header = refusals?.get(write.batch) ?? validated(write.batch, transactionOf !== undefined)
     runTask(scope, writeOne(context, request, local, write, header, transactionOf), (result) => {
       results[index] = result
       open -= 1
-      if (open === 0) request.respond(results)
+      if (open === 0) respond(results)
     })
   }
 }
@@ -326,7 +363,23 @@ function afterEarlierRefusal(
   return result
 }
 
-export const kafkaProduceModule = handlerModule({
-  'kafka-produce': handleProduce,
-  'kafka-hold-batches': handleHoldBatches,
-})
+export const produceAdapters = {
+  /**
+   * Appends batches. They are stored on a quorum whatever `acks` says. For `acks=0`, the door drops the response.
+   */
+  *Produce(exchange, request) {
+    const body = request.topicData.flatMap((topic) =>
+      topic.partitionData.map(({ index, records }) => ({
+        topic,
+        partition: index,
+        batch: records ?? emptyChunks,
+      })),
+    )
+    const next = yield* produce(exchange, request, body)
+    const responses = request.topicData.map(({ name, partitionData }) => ({
+      name,
+      partitionResponses: partitionData.map(({ index }) => ({ index, ...next() })),
+    }))
+    return { responses }
+  },
+} satisfies Partial<KafkaAdapters>

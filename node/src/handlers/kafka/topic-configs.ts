@@ -3,8 +3,6 @@
 // fixed value for such an option, whatever was set.
 
 import {
-  type KafkaConfigChange,
-  type KafkaConfigEntry,
   maxKafkaBatchBytes,
   type TopicOption,
   type TopicOptionValues,
@@ -17,7 +15,26 @@ import { KafkaArgumentError } from '../../api/kafka-errors.ts'
 import { limits } from '../../limits/limits.ts'
 import { segmentDefault, type TopicConfig, topicConfig } from '../../metadata/topic-config.ts'
 
-type ConfigType = KafkaConfigEntry['type']
+const configTypes = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 }
+const configSources = { topic: 1, default: 5 }
+/** The operations of IncrementalAlterConfigs. `append` and `subtract` change an option that is a list. */
+export const configOperations = { set: 0, delete: 1, append: 2, subtract: 3 }
+
+/** A change of one option, by its Kafka name. Without an operation, it sets the option. */
+export interface KafkaConfigChange {
+  readonly name: string
+  readonly configOperation?: number
+  readonly value: string | null
+}
+
+export interface KafkaConfigEntry {
+  readonly name: string
+  readonly type: ConfigType
+  readonly value: string
+  readonly defaultValue: string
+}
+
+type ConfigType = keyof typeof configTypes
 type OptionName = TopicOption['name']
 type ConfigRow = { readonly type: ConfigType } & (
   | { readonly option: TopicOption }
@@ -86,7 +103,7 @@ export const kafkaDefaults: TopicOptionValues = { unsettled: 'expire' }
 /** The changes that give every Kafka option its default. */
 export const resetOfAll: readonly KafkaConfigChange[] = [...table.keys()].map((name) => ({
   name,
-  operation: 'delete',
+  configOperation: configOperations.delete,
   value: null,
 }))
 
@@ -97,6 +114,24 @@ export function describedConfigs(config: TopicConfig, replicas: number): KafkaCo
     const defaultValue = 'option' in row ? String(defaultOf(config, row.option.name)) : value
     return { name, type: row.type, value, defaultValue }
   })
+}
+
+/** Returns an option as CreateTopics and DescribeConfigs report it. */
+export function configOf(
+  { name, type, value, defaultValue }: KafkaConfigEntry,
+  includeSynonyms = false,
+) {
+  const byDefault = { name, value: defaultValue, source: configSources.default }
+  const own = value === defaultValue ? undefined : { name, value, source: configSources.topic }
+  return {
+    name,
+    value,
+    readOnly: false,
+    isSensitive: false,
+    configSource: (own ?? byDefault).source,
+    configType: configTypes[type],
+    synonyms: includeSynonyms ? [...(own ? [own] : []), byDefault] : [],
+  }
 }
 
 /** Maps topic options to the broker settings that hold their defaults in Kafka. */
@@ -152,7 +187,7 @@ export function changedOptions(
   const values = new Map<OptionName, string | number | undefined>()
   for (const change of changes) {
     const row = table.get(change.name)
-    if (change.operation !== 'delete') check(change, row)
+    if (change.configOperation !== configOperations.delete) check(change, row)
     if (row !== undefined && 'option' in row)
       values.set(row.option.name, valueAfter(change, row.option, before))
   }
@@ -185,10 +220,10 @@ const syntax: { readonly [Type in ConfigType]?: typeof wholeNumber } = {
 }
 
 function check(change: KafkaConfigChange, row: ConfigRow | undefined): void {
-  const { name, operation, value } = change
+  const { name, configOperation = configOperations.set, value } = change
   if (row === undefined) throw invalidConfig(`there is no topic option ${quoted(name)}`)
   if (value === null) throw invalidConfig(`${name} needs a value`)
-  if (operation !== 'set' && row.type !== 'list')
+  if (configOperation !== configOperations.set && row.type !== 'list')
     throw invalidConfig(`${name} is not a list, so it can only be set or deleted`)
   const expected = syntax[row.type]
   if (expected?.pattern.test(value.trim()) === false) throw mustBe(change, expected.text)
@@ -202,7 +237,7 @@ function valueAfter(
   option: TopicOption,
   before: TopicOptionValues,
 ): string | number | undefined {
-  if (change.operation === 'delete') return undefined
+  if (change.configOperation === configOperations.delete) return undefined
   if (option.kind === 'choice') {
     const value = listAfter(change, String(topicOption(before, option.name)))
     if (option.choices.includes(value)) return value
@@ -216,10 +251,13 @@ function valueAfter(
 }
 
 /** Applies a change to a list of comma-separated words, and sorts the result. */
-function listAfter({ operation, value }: KafkaConfigChange, before: string): string {
-  const words = new Set(operation === 'set' ? [] : before.split(','))
+function listAfter(
+  { configOperation = configOperations.set, value }: KafkaConfigChange,
+  before: string,
+): string {
+  const words = new Set(configOperation === configOperations.set ? [] : before.split(','))
   for (const word of value?.split(',') ?? []) {
-    if (operation === 'subtract') words.delete(word.trim())
+    if (configOperation === configOperations.subtract) words.delete(word.trim())
     else words.add(word.trim())
   }
   return [...words].sort().join(',')

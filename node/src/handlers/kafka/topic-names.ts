@@ -3,13 +3,30 @@
 // this node's copy of the metadata, which may lag.
 
 import { isLetterTopic, type QuorateError } from '@quorate/protocol'
-import { deadLetterQueueOf, type KafkaTopicReference } from '@quorate/protocol/private'
+import { deadLetterQueueOf } from '@quorate/protocol/private'
 import { invalidKafkaName } from '../../api/kafka-errors.ts'
 import type { AnyRequest } from '../../api/request.ts'
+import { noUuid } from '../../doors/kafka/wire/fields.ts'
 import type { TopicMetadata } from '../../metadata/state.ts'
 import { type Authorizing, refusalOf } from '../common/authorize.ts'
 import type { Needs } from '../common/context.ts'
 import { seesTopic } from '../common/visibility.ts'
+
+/** Identifies a topic by the name that Kafka clients see, or by its UUID in 32 hexadecimal digits. */
+export type KafkaTopicReference = { readonly name: string } | { readonly uuid: string }
+
+/** Returns each topic of a request once, so that repeating a large topic cannot multiply the size of the response. */
+export function referencesOf(
+  topics: readonly { readonly name: string | null; readonly topicId: string }[],
+): KafkaTopicReference[] {
+  const names = new Set<string>()
+  const uuids = new Set<string>()
+  for (const { name, topicId } of topics) {
+    if (topicId === noUuid) names.add(name ?? '')
+    else uuids.add(topicId)
+  }
+  return [...[...names].map((name) => ({ name })), ...[...uuids].map((uuid) => ({ uuid }))]
+}
 
 /** Returns true if the name is reserved for dead-letter queues, so that Kafka clients cannot create such a topic. */
 export function isReservedName(kafkaName: string): boolean {

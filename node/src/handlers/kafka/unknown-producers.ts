@@ -6,9 +6,21 @@
 // the client can: after a retriable error, it resends its batches in order, beginning with the oldest unacknowledged one.
 // So the first attempt is refused with such an error, and the batch to which the client goes back is accepted.
 
-import type { BatchHeader } from '@quorate/protocol'
-import type { KafkaWrite } from '@quorate/protocol/private'
+import type { BatchHeader, Chunks } from '@quorate/protocol'
 import type { Caller } from '../../api/caller.ts'
+import type { KafkaPartition } from './partitions.ts'
+
+export interface KafkaWrite extends KafkaPartition {
+  readonly topic: { readonly name: string }
+  readonly batch: Chunks
+}
+
+export interface KafkaWritten {
+  readonly errorCode: number
+  readonly errorMessage?: string
+  readonly baseOffset: number
+  readonly logStartOffset?: number
+}
 
 /**
  * For each connection, the sequence number of the latest batch in each stream that has been refused as unknown. The

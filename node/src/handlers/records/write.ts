@@ -211,7 +211,7 @@ function failed(item: WriteItem, error: NonNullable<WriteResult['error']>): Writ
   return { topicId, partition, error, offset: -1, duplicate: false }
 }
 
-export function handleProducer(context: WriteContext, request: IdRequest): undefined {
+function handleProducer(context: WriteContext, request: IdRequest): undefined {
   context.producerIds.handle(context, request)
 }
 
