@@ -70,15 +70,9 @@ const concurrentReadsMax = 4
 /** The code of an overloaded partition. Consumers do not expect it, so such a partition is reported as empty. */
 const overloaded = kafkaErrors.NOT_ENOUGH_REPLICAS
 
-/**
- * For each connection, the first partition whose records did not fit into its latest response. The next response is
- * filled from there on. Some clients always list their partitions in the same order, and rely on the broker to rotate them.
- */
-const nextTurns = new WeakMap<Caller, ShardId | undefined>()
-
 function* handleFetch(context: Context, request: Request): Task<KafkaFetched[]> {
   const { maxBytes, maxWaitMs, minBytes } = request.body
-  const { fetchBytesMax = maxBytes } = request.exchange
+  const { fetchBytesMax = maxBytes, session } = request.exchange
   const waitMs = minBytes > 0 ? maxWaitMs : 0
   let sources = yield* openAll(context, request)
   if (waitMs > 0 && sources.length > 0 && !sources.some(hasAnswer)) {
@@ -89,7 +83,7 @@ function* handleFetch(context: Context, request: Request): Task<KafkaFetched[]> 
     bytes: Math.min(maxBytes, fetchBytesMax, limits.kafkaFetchBytesMax),
     isEmpty: true,
   }
-  const first = firstTurn(request.caller, sources)
+  const first = firstTurn(session.nextFetched, sources)
   const inTurn = rotated(sources, first)
   const results: KafkaFetched[] = []
   while (results.length < inTurn.length) {
@@ -109,10 +103,7 @@ function* handleFetch(context: Context, request: Request): Task<KafkaFetched[]> 
     (source, index): source is Source =>
       typeof source !== 'number' && hasAnswer(source) && isEmpty(results[index]!),
   )
-  nextTurns.set(
-    request.caller,
-    leftOut && { topicId: leftOut.topic.id, partition: leftOut.partition },
-  )
+  session.nextFetched = leftOut && { topicId: leftOut.topic.id, partition: leftOut.partition }
   return rotated(results, results.length - first)
 }
 
@@ -121,8 +112,7 @@ function isEmpty({ errorCode, records }: KafkaFetched): boolean {
 }
 
 /** Returns the index of the source that is read first. */
-function firstTurn(caller: Caller, sources: readonly (Source | number)[]): number {
-  const next = nextTurns.get(caller)
+function firstTurn(next: ShardId | undefined, sources: readonly (Source | number)[]): number {
   if (next === undefined) return 0
   const isNext = (source: Source | number): boolean =>
     typeof source !== 'number' &&

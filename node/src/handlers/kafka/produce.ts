@@ -11,7 +11,6 @@ import {
   type WriteResult,
 } from '@quorate/protocol'
 import { validateKafkaBatch, withoutTransactionalFlag } from '@quorate/protocol/private'
-import type { Caller } from '../../api/caller.ts'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { KafkaRequest } from '../../doors/kafka/wire/messages.ts'
 import { sizeLevel } from '../../limits/level.ts'
@@ -29,7 +28,6 @@ import {
   compressedBatchesOf,
   type Refusals,
 } from './compressed-batches.ts'
-import { HeldContents } from './held-contents.ts'
 import { attempt, type KafkaCall } from './operations.ts'
 import {
   confirmedPosition,
@@ -40,14 +38,7 @@ import {
 } from './partitions.ts'
 import type { Exchange, KafkaAdapters } from './session.ts'
 import { lookUpTransaction, type TransactionOf } from './transaction-lookup.ts'
-import {
-  type KafkaWrite,
-  type KafkaWritten,
-  noteArrival,
-  noteStored,
-  noteUnknown,
-  streamKey,
-} from './unknown-producers.ts'
+import { type KafkaWrite, type KafkaWritten, streamKey } from './unknown-producers.ts'
 import { WriteWindow } from './write-window.ts'
 
 type Context = PartitionsContext & CheckContext & Needs<'host' | 'peers'>
@@ -57,13 +48,6 @@ type Respond = (results: readonly KafkaWritten[]) => void
 type WriteAnswer = Pick<WriteResult, 'error' | 'detail' | 'offset' | 'duplicate'>
 
 const overloaded: WriteAnswer = { error: 'QUORATE_OVERLOADED', offset: -1, duplicate: false }
-/** The write window of each replica, by the replica's actor. */
-const windows = new WeakMap<object, WriteWindow>()
-/** The checksums of each node, by its directory of replicas. A simulation runs several nodes in one process. */
-const heldContents = new WeakMap<object, HeldContents>()
-
-/** For each connection, a signal that fires once the latest request that had to wait has started all its writes. */
-const lastStarted = new WeakMap<Caller, Signal>()
 
 function* produce(
   exchange: Exchange,
@@ -92,11 +76,11 @@ function handleProduce(context: Context, request: Request): Task<readonly KafkaW
 }
 
 function* locateAndWrite(context: Context, request: Request, respond: Respond): Steps {
-  const { caller } = request
+  const { caller, exchange } = request
   const { writes } = request.body
   const partitions = yield* locate(context, request, 'produce', writes)
   const compressed = yield* compressedBatchesOf(writes, partitions)
-  if (compressed.length === 0 && lastStarted.get(caller)?.hasFired !== false) {
+  if (compressed.length === 0 && exchange.session.lastStarted?.hasFired !== false) {
     yield* writeAll(context, request, respond, partitions)
     return
   }
@@ -113,8 +97,9 @@ function* checkAndWrite(
   compressed: readonly Chunks[],
 ): Task {
   const { caller } = request
-  const [earlier, started] = [lastStarted.get(caller), new Signal()]
-  lastStarted.set(caller, started)
+  const { session } = request.exchange
+  const [earlier, started] = [session.lastStarted, new Signal()]
+  session.lastStarted = started
   try {
     if (earlier !== undefined) yield* earlier.wait()
     const refusals = yield* checkCompressed(context, caller, compressed, false)
@@ -137,8 +122,9 @@ function handleHoldBatches(context: Context, request: HoldRequest): Task<readonl
 function* lookUpAndWrite(context: Context, request: HoldRequest, respond: Respond): Task {
   const { caller } = request
   const { transactionalId, writes } = request.body
-  const [earlier, started] = [lastStarted.get(caller), new Signal()]
-  lastStarted.set(caller, started)
+  const { session } = request.exchange
+  const [earlier, started] = [session.lastStarted, new Signal()]
+  session.lastStarted = started
   try {
     const partitions = yield* context.shares.paced(
       caller,
@@ -197,16 +183,17 @@ function* writeOne(
 ): Task<KafkaWritten> {
   if (header instanceof QuorateError)
     return typeof local === 'number' ? failed(local) : refused(header)
-  const resumption = noteArrival(request.caller, write, header) ? 'anywhere' : 'in-sequence'
+  const { refusedBatches, unknownProducers } = request.exchange.session
+  const resumption = unknownProducers.noteArrival(write, header) ? 'anywhere' : 'in-sequence'
   const own =
     typeof local === 'number'
       ? failed(local)
       : yield* append(context, request, local, header, write.batch, transactionOf, resumption)
-  if (own.errorCode === kafkaErrors.NONE) noteStored(request.caller, write, header)
+  if (own.errorCode === kafkaErrors.NONE) unknownProducers.noteStored(write, header)
   const mayResume =
     own.errorCode === kafkaErrors.UNKNOWN_PRODUCER_ID && context.cluster.level.has(sizeLevel)
-  if (mayResume) noteUnknown(request.caller, write, header)
-  const result = afterEarlierRefusal(request.caller, write, header, own)
+  if (mayResume) unknownProducers.noteUnknown(write, header)
+  const result = afterEarlierRefusal(refusedBatches, write, header, own)
   if (typeof local === 'number' || !outOfSequence.has(result.errorCode)) return result
   // Confirm the leadership with a quorum before reporting a sequence error, because a deposed leader may simply lack
   // the producer's latest batches. The same call returns `logStartOffset`, which the Java client needs to recover from
@@ -236,6 +223,7 @@ function* append(
   transactionOf: TransactionOf | undefined,
   resumption: Resumption,
 ): Task<KafkaWritten> {
+  const { heldContents, windows } = request.exchange.session
   const readOnly = writeRefusal(context, local.topic.id)
   if (readOnly !== undefined) return refused(readOnly)
   const transaction = transactionOf?.(sentHeader, shardOf(local))
@@ -267,7 +255,8 @@ function* append(
         respond(overloaded)
     }
     if (!isFlowControlled) start()
-    else if (!windowOf(context, local)?.add({ bytes: batch.byteLength, start })) resume(overloaded)
+    else if (!windowOf(context, windows, local)?.add({ bytes: batch.byteLength, start }))
+      resume(overloaded)
   })
   // Report a duplicate as a success only if the partition knows its offset, which means that its sequence numbers match
   // a recent batch exactly. Any other duplicate gets a sequence error, because some clients reuse the sequence numbers
@@ -275,7 +264,7 @@ function* append(
   // all the same, except in a transaction, where the original may belong to an earlier one.
   const isStored = offset >= 0 || (duplicate && transaction === undefined)
   if (error === undefined && isStored) {
-    if (!transaction || contentsOf(context).note(transaction.id, shardOf(local), batch))
+    if (!transaction || heldContents.note(transaction.id, shardOf(local), batch))
       return { errorCode: kafkaErrors.NONE, baseOffset: offset }
     const reuse = 'the transaction already has other records with this sequence number'
     return refused(new QuorateError('QUORATE_OUT_OF_ORDER_SEQUENCE', reuse))
@@ -287,18 +276,13 @@ function* append(
 /** Returns the partition's write window, or undefined if its replica has been removed from this node. */
 function windowOf(
   { replicas, host }: Context,
+  windows: WeakMap<object, WriteWindow>,
   { topic, partition }: LocalPartition,
 ): WriteWindow | undefined {
   const actor = replicas.get({ topicId: topic.id, partition })
   if (actor === undefined) return undefined
   if (!windows.has(actor)) windows.set(actor, new WriteWindow(host))
   return windows.get(actor)
-}
-
-function contentsOf({ replicas }: Context): HeldContents {
-  const contents = heldContents.get(replicas) ?? new HeldContents()
-  heldContents.set(replicas, contents)
-  return contents
 }
 
 function failed(errorCode: number): KafkaWritten {
@@ -310,15 +294,13 @@ function refused(error: QuorateError): KafkaWritten {
 }
 
 /** A batch that got a retriable error, and has not been retried successfully yet. */
-interface RefusedBatch {
+export interface RefusedBatch {
   readonly baseSequence: number
   readonly result: KafkaWritten
   /** The number of later batches that may still get the same error. */
   repeatsLeft: number
 }
 
-/** For each connection, the latest retriable refusal by partition, producer and epoch, oldest first. */
-const refusedBatches = new WeakMap<Caller, Map<string, RefusedBatch>>()
 const refusedBatchesMax = 4096
 
 const retriable: ReadonlySet<number> = new Set([
@@ -336,19 +318,17 @@ const outOfSequence: ReadonlySet<number> = new Set([
 /**
  * Returns `result`, but replaces a sequence error that follows a retriable error with that retriable error. When a
  * batch is refused, the batches in flight after it are out of sequence, and librdkafka can treat a sequence error as
- * fatal. The function also remembers each retriable error for this purpose.
+ * fatal. The function also remembers each retriable error in `batches` for this purpose.
  */
 function afterEarlierRefusal(
-  caller: Caller,
+  batches: Map<string, RefusedBatch>,
   write: KafkaWrite,
   header: BatchHeader,
   result: KafkaWritten,
 ): KafkaWritten {
   const { producerId, baseSequence } = header
   const isRetriable = retriable.has(result.errorCode)
-  if (producerId < 0 || (!isRetriable && !refusedBatches.get(caller)?.size)) return result
-  const batches = refusedBatches.get(caller) ?? new Map<string, RefusedBatch>()
-  refusedBatches.set(caller, batches)
+  if (producerId < 0 || (!isRetriable && batches.size === 0)) return result
   const key = streamKey(write, header)
   const earlier = batches.get(key)
   if (isRetriable) {

@@ -3,11 +3,33 @@
 
 import type { AdaptedApi, KafkaExchange, ServeKafkaApi } from '../../doors/kafka/exchange.ts'
 import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
-import type { Task } from '../../scheduling/task.ts'
+import type { Signal, Task } from '../../scheduling/task.ts'
+import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Dispatcher } from '../common/context.ts'
+import { HeldContents } from './held-contents.ts'
+import type { RefusedBatch } from './produce.ts'
+import { UnknownProducers } from './unknown-producers.ts'
+import type { WriteWindow } from './write-window.ts'
 
-interface Session {
+/** What all sessions of a node share. */
+interface SharedState {
   readonly dispatch: Dispatcher
+  /** The write window of each replica, by the replica's actor. */
+  readonly windows: WeakMap<object, WriteWindow>
+  readonly heldContents: HeldContents
+}
+
+interface Session extends SharedState {
+  /** Fires once the latest Produce request that had to wait has started all its writes. */
+  lastStarted: Signal | undefined
+  /** The latest retriable refusal by partition, producer and epoch, oldest first. */
+  readonly refusedBatches: Map<string, RefusedBatch>
+  readonly unknownProducers: UnknownProducers
+  /**
+   * The first partition whose records did not fit into the latest Fetch response. The next response is filled from there
+   * on. Some clients always list their partitions in the same order, and rely on the broker to rotate them.
+   */
+  nextFetched: ShardId | undefined
 }
 
 /** What an adapter knows about a request besides its body. */
@@ -28,8 +50,15 @@ export type KafkaAdapters = {
 
 /** Returns the function that opens a session for each connection of one node. */
 export function kafkaSessions(dispatch: Dispatcher, adapters: KafkaAdapters): () => ServeKafkaApi {
+  const node: SharedState = { dispatch, windows: new WeakMap(), heldContents: new HeldContents() }
   return () => {
-    const session: Session = { dispatch }
+    const session: Session = {
+      ...node,
+      lastStarted: undefined,
+      refusedBatches: new Map(),
+      unknownProducers: new UnknownProducers(),
+      nextFetched: undefined,
+    }
     return (api, exchange, request) => adapters[api]({ ...exchange, session }, request)
   }
 }

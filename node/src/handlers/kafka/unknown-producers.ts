@@ -7,7 +7,6 @@
 // So the first attempt is refused with such an error, and the batch to which the client goes back is accepted.
 
 import type { BatchHeader, Chunks } from '@quorate/protocol'
-import type { Caller } from '../../api/caller.ts'
 import type { KafkaPartition } from './partitions.ts'
 
 export interface KafkaWrite extends KafkaPartition {
@@ -22,11 +21,6 @@ export interface KafkaWritten {
   readonly logStartOffset?: number
 }
 
-/**
- * For each connection, the sequence number of the latest batch in each stream that has been refused as unknown. The
- * stream that was refused first comes first.
- */
-const latestSequences = new WeakMap<Caller, Map<string, number>>()
 /** Bounds the memory of one connection. A producer whose stream is displaced needs one more attempt. */
 const streamsMax = 4096
 
@@ -35,33 +29,35 @@ export function streamKey({ topic, partition }: KafkaWrite, header: BatchHeader)
   return [header.producerId, header.producerEpoch, partition, topic.name.slice(0, 256)].join(' ')
 }
 
-/**
- * Notes the arrival of a batch, and returns true if a refused producer has gone back to it. It must be called for all
- * batches of a connection, in their order.
- */
-export function noteArrival(caller: Caller, write: KafkaWrite, header: BatchHeader): boolean {
-  const streams = latestSequences.get(caller)
-  if (!streams?.size) return false
-  const key = streamKey(write, header)
-  const latest = streams.get(key)
-  if (latest === undefined) return false
-  streams.set(key, header.baseSequence)
-  // Sequence numbers have 31 bits, and wrap around.
-  return ((latest - header.baseSequence) & 0x7fff_ffff) < 2 ** 30
-}
+/** The streams of one connection that have been refused as unknown. */
+export class UnknownProducers {
+  /** The sequence number of the latest batch in each stream. The stream that was refused first comes first. */
+  readonly #latest = new Map<string, number>()
 
-/** Notes that a batch was refused because its partition does not know the producer. */
-export function noteUnknown(caller: Caller, write: KafkaWrite, header: BatchHeader): void {
-  const streams = latestSequences.get(caller) ?? new Map<string, number>()
-  latestSequences.set(caller, streams)
-  const key = streamKey(write, header)
-  if (streams.has(key)) return
-  if (streams.size >= streamsMax) streams.delete(streams.keys().next().value!)
-  streams.set(key, header.baseSequence)
-}
+  /**
+   * Notes the arrival of a batch, and returns true if a refused producer has gone back to it. It must be called for all
+   * batches of the connection, in their order.
+   */
+  noteArrival(write: KafkaWrite, header: BatchHeader): boolean {
+    if (this.#latest.size === 0) return false
+    const key = streamKey(write, header)
+    const latest = this.#latest.get(key)
+    if (latest === undefined) return false
+    this.#latest.set(key, header.baseSequence)
+    // Sequence numbers have 31 bits, and wrap around.
+    return ((latest - header.baseSequence) & 0x7fff_ffff) < 2 ** 30
+  }
 
-/** Notes that a batch was stored, so that its partition knows the producer. */
-export function noteStored(caller: Caller, write: KafkaWrite, header: BatchHeader): void {
-  const streams = latestSequences.get(caller)
-  if (streams?.size) streams.delete(streamKey(write, header))
+  /** Notes that a batch was refused because its partition does not know the producer. */
+  noteUnknown(write: KafkaWrite, header: BatchHeader): void {
+    const key = streamKey(write, header)
+    if (this.#latest.has(key)) return
+    if (this.#latest.size >= streamsMax) this.#latest.delete(this.#latest.keys().next().value!)
+    this.#latest.set(key, header.baseSequence)
+  }
+
+  /** Notes that a batch was stored, so that its partition knows the producer. */
+  noteStored(write: KafkaWrite, header: BatchHeader): void {
+    if (this.#latest.size > 0) this.#latest.delete(streamKey(write, header))
+  }
 }
