@@ -29,6 +29,7 @@ import {
   unlessOutdated,
 } from './interface/partition-options.ts'
 import { describeReplica, type ShardReplicaState } from './interface/replica-description.ts'
+import { ActorTasks } from './leader/actor-tasks.ts'
 import { PartitionLeader } from './leader/partition-leader.ts'
 import { type ApplyResult, PartitionMachine } from './machine/machine.ts'
 import { idempotencyKeys } from './parts/idempotency-keys.ts'
@@ -47,6 +48,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   #context!: ActorContext<PartitionMessage>
   #shell!: ReplicaShell<PartitionMachine>
   #meter!: ReplicaMeter
+  #tasks!: ActorTasks
   #leader: PartitionLeader | undefined
   #halted: string | undefined
   /** When this replica became leader, or last tried to hand over to the preferred leader. */
@@ -97,6 +99,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   started(context: ActorContext<PartitionMessage>): void {
     this.#context = context
+    this.#tasks = new ActorTasks(context, (message) => this.#step(message))
     this.#shell = new ReplicaShell(this.#key, this.#options, this, context)
     this.#meter = this.#options.shared.history.open(this.#options.shard, {
       host: () => this.#shell.host,
@@ -133,7 +136,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   }
 
   receive(message: PartitionMessage): void {
-    this.#step(message)
+    this.#tasks.receive(message)
     if (message.type !== 'retire') this.#countRows(this.#shell.machine)
     const { checker } = this.#options.shared
     if (checker !== undefined) this.#checkInvariants(checker)
@@ -347,6 +350,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
       storage: this.#options.storage,
       probe: this.#options.probe,
       clock,
+      scope: this.#tasks.newScope(),
       level: this.#options.level,
       shared: this.#options.shared,
       config: () => unlessOutdated(this.#options.topic(), machine)?.config,

@@ -8,6 +8,7 @@
 //
 // Unlike a promise, a task continues synchronously inside the callback that it has waited for, which keeps a simulation
 // deterministic. That callback runs in whichever actor produced the result, so no exception of a task ever reaches it.
+// Tasks that must continue inside one actor, or that can be cancelled, run in a `CancellableScope`.
 //
 // On a frequent path, do not declare a generator inside a function. V8 creates a prototype for each such declaration
 // every time that it runs, which takes several microseconds.
@@ -19,7 +20,7 @@ export type Task<Result = void> = Generator<Wait<unknown>, Result, unknown>
  * Starts whatever a task waits for. Only the first call of `resume` has an effect. If that call is synchronous, the
  * task continues after this function has returned.
  */
-type Wait<Value> = (resume: (value: Value) => void, scope: TaskScope) => void
+export type Wait<Value> = (resume: (value: Value) => void, scope: TaskScope) => void
 
 /** Like a `CallResult`, but the error may be anything that can be thrown. */
 type Ending<Value> = { readonly value: Value } | { readonly error: unknown }
@@ -41,14 +42,17 @@ export interface TaskScope {
    * dispatcher sets this field for the task of each request.
    */
   readonly inShare?: ((work: () => void) => void) | undefined
+  /** Wraps each task before it runs. A `CancellableScope` sets this field to take control of its tasks. */
+  readonly adopt?: (<Result>(task: Task<Result>) => Task<Result>) | undefined
 }
 
 /** Runs a task until it first has to wait. `done` is called with its result, unless it throws. */
 export function runTask<Result>(
   scope: TaskScope,
-  task: Task<Result>,
+  given: Task<Result>,
   done?: (result: Result) => void,
 ): void {
+  const task = scope.adopt?.(given) ?? given
   type NextStep = () => IteratorResult<Wait<unknown>, Result>
   /** Takes steps in a loop, so that waits which end synchronously do not deepen the stack. */
   const advance = (first: NextStep): void => {
@@ -154,14 +158,21 @@ export function withDeadline<Result>(
   deadlineMs: number | undefined,
   task: Task<Result>,
 ): Task<Result> {
-  return concurrently([task], () => true, { deadlineMs })
+  return withScope({ deadlineMs }, task)
+}
+
+type ScopeChanges = Pick<TaskScope, 'deadlineMs' | 'adopt'>
+
+/** Runs a task in a changed copy of the scope. */
+export function withScope<Result>(changes: ScopeChanges, task: Task<Result>): Task<Result> {
+  return concurrently([task], () => true, changes)
 }
 
 /** Starts the tasks in order, and returns the first result for which `isLast` is true, or throws the first exception. */
 function concurrently<Result>(
   tasks: readonly Task<Result>[],
   isLast: (result: Result, index: number) => boolean,
-  changes?: Pick<TaskScope, 'deadlineMs'>,
+  changes?: ScopeChanges,
 ): Task<Result> {
   return resultOf((resume, scope) => {
     const group: TaskGroup<Result> = {
@@ -181,7 +192,7 @@ interface TaskGroup<Result> {
 }
 
 function runMember<Result>(group: TaskGroup<Result>, task: Task<Result>, index: number): void {
-  const { host, deadlineMs, inShare } = group.scope
+  const { host, deadlineMs, inShare, adopt } = group.scope
   const end = (ending: Ending<Result>): void => {
     const { parent } = group
     group.parent = undefined
@@ -189,7 +200,7 @@ function runMember<Result>(group: TaskGroup<Result>, task: Task<Result>, index: 
   }
   const failed = (error: unknown): void =>
     group.parent ? end({ error }) : group.scope.failed(error)
-  runTask({ host, deadlineMs, failed, inShare }, task, (value) => {
+  runTask({ host, deadlineMs, failed, inShare, adopt }, task, (value) => {
     if (group.parent?.isLast(value, index)) end({ value })
   })
 }

@@ -13,6 +13,7 @@ import { encodeLogStart, type LogStart } from '../../replication/log-start.ts'
 import type { RaftHost } from '../../replication/raft-host.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import { dueThinning } from '../../replication/thinned-rolls.ts'
+import type { CancellableScope } from '../../scheduling/cancellable-scope.ts'
 import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import type { Storage } from '../../storage/storage.ts'
 import { CheckService } from '../checks/check-service.ts'
@@ -57,6 +58,7 @@ export interface LeaderDependencies
   readonly storage: Storage
   readonly probe: NodeProbe
   readonly clock: Clock
+  readonly scope: CancellableScope
   readonly level: ClusterLevel
   readonly shared: SharedServices
   readonly config: LeaderContext['config']
@@ -77,6 +79,7 @@ export class PartitionLeader implements LeaderContext {
   readonly decoder: LeaderContext['decoder']
   readonly probe: NodeProbe
   readonly clock: Clock
+  readonly scope: CancellableScope
   readonly runLater: (run: () => void) => void
   readonly config: LeaderContext['config']
   readonly clusterTimeMs: () => number
@@ -118,6 +121,7 @@ export class PartitionLeader implements LeaderContext {
     this.decoder = shared.decoder
     this.probe = dependencies.probe
     this.clock = dependencies.clock
+    this.scope = dependencies.scope
     this.runLater = dependencies.runLater
     this.config = dependencies.config
     this.clusterTimeMs = shared.held.clusterTimeMs
@@ -396,6 +400,7 @@ export class PartitionLeader implements LeaderContext {
 
   /** Called when leadership has ended. */
   close(leader: LeaderAddress | undefined): void {
+    this.scope.cancel()
     for (const service of this.#services) service.close(leader)
   }
 }

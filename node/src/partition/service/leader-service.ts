@@ -9,6 +9,7 @@ import type { NodeProbe } from '../../observe/probes.ts'
 import type { RecentTimes } from '../../observe/recent-times.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import type { RaftHost } from '../../replication/raft-host.ts'
+import type { CancellableScope } from '../../scheduling/cancellable-scope.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { BatchDecoder } from '../decoding/batch-decoder.ts'
@@ -56,6 +57,11 @@ export interface LeaderContext {
   readonly decoder: BatchDecoder
   readonly probe: NodeProbe
   readonly clock: Clock
+  /**
+   * Runs tasks inside the partition actor. It is cancelled when the leadership ends, before the services are closed. An
+   * exception that no task catches restarts the actor.
+   */
+  readonly scope: CancellableScope
   readonly commitTimes: Pick<RecentTimes, 'typicalMs'>
   /** The state at the end of the log. It is undefined until the leader is ready to serve. */
   readonly admission: BatchAdmission | undefined
