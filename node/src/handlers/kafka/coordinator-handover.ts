@@ -3,10 +3,11 @@
 // it could not answer OffsetFetch, so no Kafka consumer could start.
 
 import { kafkaTopicOf } from '../../metadata/kafka-groups.ts'
-import { runTask, type Task } from '../../scheduling/task.ts'
+import type { Task } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { catchUpMethod, isMajorityUp } from '../common/metadata.ts'
-import { callPeer, inBackground } from '../common/peer-calls.ts'
+import { callPeer } from '../common/peer-calls.ts'
+import { startInTerm } from './coordinator.ts'
 
 type Context = Needs<'cluster' | 'host' | 'kafka' | 'metadata' | 'peers' | 'replicas'>
 
@@ -36,7 +37,7 @@ export class CoordinatorHandover {
     this.#dueMs = this.#isCutOff() ? (this.#dueMs ?? nowMs + cutOffMs) : undefined
     if (kafka.coordinator === undefined || nowMs < (this.#dueMs ?? Infinity)) return
     this.#dueMs = nowMs + retryMs
-    runTask(inBackground(this.#context), this.#handOver())
+    startInTerm(this.#context, this.#handOver())
   }
 
   /** Returns true if this node cannot reach the leader of the metadata log, or a majority of that log's voters. */

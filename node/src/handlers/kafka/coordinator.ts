@@ -3,7 +3,6 @@
 
 import { QuorateError } from '@quorate/protocol'
 import type { Caller } from '../../api/caller.ts'
-import type { CallResult } from '../../api/request.ts'
 import { kafkaTopicOf } from '../../metadata/kafka-groups.ts'
 import type {
   CoordinatorService,
@@ -11,9 +10,10 @@ import type {
 } from '../../partition/kafka/coordinator-service.ts'
 import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
 import type { TransactionDirectory } from '../../partition/kafka/transaction-directory.ts'
-import { type Deadline, race, resultOf, type Task, unwrap, waitFor } from '../../scheduling/task.ts'
+import { type Deadline, resultOf, type Task } from '../../scheduling/task.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
+import { inBackground } from '../common/peer-calls.ts'
 
 const electionPollMs = 20
 
@@ -94,27 +94,19 @@ export function* awaitCoordinator<Reply>(
 }
 
 /**
- * Runs a task that waits for other nodes, such as a read of the metadata, and throws QUORATE_NOT_LEADER as soon as this
- * node stops coordinating. A node that is cut off would otherwise keep its client waiting until the task times out.
+ * Runs a task that waits for other nodes, such as a read of the metadata. When this node stops coordinating, it cancels
+ * the task and throws QUORATE_NOT_LEADER. A node that is cut off would otherwise keep its client waiting for a timeout.
  */
-export function* whileCoordinating<Result>(
+export function whileCoordinating<Result>(
   context: Needs<'kafka'>,
   task: Task<Result>,
 ): Task<Result> {
-  const coordinator = localCoordinator(context)
-  let request = 0
-  // Detect the loss of leadership with a dummy request that is never answered. A coordinator that steps down fails all
-  // unanswered requests, so `deposed` then ends with QUORATE_NOT_LEADER.
-  const deposed = waitFor<CallResult<Result>>((resume) => {
-    request = coordinator.ask(() => {}, resume)
-  })
-  try {
-    return unwrap(yield* race(deposed, asOutcome(task)))
-  } finally {
-    coordinator.abandon(request)
-  }
+  const deposed = (): Error =>
+    new QuorateError('QUORATE_NOT_LEADER', undefined, { outcome: 'unknown' })
+  return localCoordinator(context).scope.guard(task, deposed)
 }
 
-function* asOutcome<Result>(task: Task<Result>): Task<CallResult<Result>> {
-  return { value: yield* task }
+/** Starts background work that ends with the coordinator's term. A defect in it is logged, and causes no failover. */
+export function startInTerm(context: Needs<'host' | 'kafka'>, task: Task): void {
+  localCoordinator(context).scope.child(inBackground(context).failed).start(task)
 }

@@ -10,7 +10,13 @@ import { noMember } from '../../partition/kafka/group-directory.ts'
 import { deadlineIn, type Task, within } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { callPeer, servedBy } from '../common/peer-calls.ts'
-import { askCoordinator, coordinatorNode, hasKafkaTopic, noCoordinator } from './coordinator.ts'
+import {
+  askCoordinator,
+  coordinatorNode,
+  hasKafkaTopic,
+  noCoordinator,
+  whileCoordinating,
+} from './coordinator.ts'
 import { mirrorGroups } from './mirror.ts'
 import { protocolOf, unregisterKafkaGroup } from './registration.ts'
 
@@ -69,7 +75,7 @@ const refreshMethod: PeerMethod<ValueOf<typeof refreshSchema>, readonly number[]
 
 function* tryMirror(context: AtCoordinator, name: string): Task {
   try {
-    yield* within(mirrorWaitMs, mirrorGroups(context, [name]))
+    yield* within(mirrorWaitMs, whileCoordinating(context, mirrorGroups(context, [name])))
   } catch (error) {
     // The error can be ignored, because `OffsetMirror` also sends the offsets in the background.
     if (!(error instanceof QuorateError)) throw error

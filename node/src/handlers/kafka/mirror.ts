@@ -13,20 +13,21 @@ import { QuorateError } from '@quorate/protocol'
 import { groupBy, s, type ValueOf } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import { sizeLevel } from '../../limits/level.ts'
+import type { MetadataMachine } from '../../metadata/machine.ts'
 import { isAddedAfter, type TopicMetadata } from '../../metadata/state.ts'
 import type { LedGroup } from '../../partition/delivery/local-groups.ts'
 import type { MirroredOffset } from '../../partition/delivery/mirrored-cursor.ts'
 import type { CoordinatorService } from '../../partition/kafka/coordinator-service.ts'
 import type { GroupAssignment } from '../../partition/kafka/group-directory.ts'
 import type { CommittedOffset } from '../../partition/parts/kafka-change.ts'
-import { all, runTask, type Task, waitFor } from '../../scheduling/task.ts'
+import { all, sleep, type Task, waitFor } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
 import { clientKeyOf } from '../common/fetch-starts.ts'
 import { groupAtTopic } from '../common/group-lookup.ts'
 import { isDeleted } from '../common/metadata.ts'
 import { pagesOfPartitions } from '../common/page.ts'
 import { callAll, inBackground, servedBy } from '../common/peer-calls.ts'
-import { askCoordinator, localCoordinator } from './coordinator.ts'
+import { askCoordinator, localCoordinator, startInTerm } from './coordinator.ts'
 import {
   hasRoomForUncommitted,
   protocolOf,
@@ -37,6 +38,7 @@ import { findKafkaTopic, kafkaNameOf } from './topic-names.ts'
 
 type Context = Needs<'cluster' | 'host' | 'kafka' | 'metadata' | 'metadataLog' | 'peers'>
 
+/** The pause between two rounds. A round sends the offsets of the groups that have changed. */
 const roundMs = 1000
 /**
  * The interval at which unchanged offsets are sent again. This corrects stale cursors, and tells the partitions which
@@ -129,70 +131,66 @@ function* follow(
 
 export class OffsetMirror {
   readonly #context: Context
-  /** The groups whose offsets have not reached all their partitions yet. */
-  readonly #pending = new Set<string>()
-  /**
-   * The time of the last full refresh, which resends the offsets of all groups, and the coordinator that started it.
-   * The next one is due after `refreshMs`, or as soon as this node becomes the coordinator in a new term.
-   */
-  #refreshed: { readonly coordinator: CoordinatorService; readonly atMs: number } | undefined
-  /** The time of the next round. It is infinite while one is running. */
-  #dueMs = 0
-  /** The index of the metadata log up to which `#noteGrownTopics` has looked. */
-  #metadataIndex = 0
+  /** The coordinator at the previous tick. Each term has its own. */
+  #coordinator: CoordinatorService | undefined
 
   constructor(context: Context) {
     this.#context = context
   }
 
-  /** Starts a round, which sends the offsets of all changed and pending groups, if one is due. Call it periodically. */
+  /** Starts mirroring if this node has become the coordinator. Call it periodically. */
   tick(): void {
-    const { host, kafka, metadata } = this.#context
-    const { coordinator } = kafka
-    const nowMs = host.monotonicMs()
-    if (coordinator === undefined) this.#refreshed = undefined
-    if (coordinator === undefined || nowMs < this.#dueMs) return
-    if (this.#refreshed?.coordinator !== coordinator || nowMs - this.#refreshed.atMs >= refreshMs) {
-      this.#refreshed = { coordinator, atMs: nowMs }
-      for (const { name, protocol } of metadata().state.groups.all.values())
-        if (protocol === 'kafka') this.#pending.add(name)
-    }
-    this.#noteGrownTopics()
-    if (this.#pending.size > 0 || coordinator.hasChanges)
-      runTask(inBackground(this.#context), this.#round(nowMs))
+    const { coordinator } = this.#context.kafka
+    if (coordinator !== undefined && coordinator !== this.#coordinator)
+      startInTerm(this.#context, mirrorInRounds(this.#context, coordinator))
+    this.#coordinator = coordinator
   }
+}
 
-  /**
-   * Resends the groups of each topic that has got more partitions. An added partition starts a cursor for every
-   * registered group, and that cursor must not hold back producers or retention if the group has never committed.
-   */
-  #noteGrownTopics(): void {
-    const metadata = this.#context.metadata()
-    if (metadata.applied.index === this.#metadataIndex) return
-    for (const { id, growths } of metadata.state.topics.values()) {
-      if ((growths?.at(-1)?.index ?? 0) <= this.#metadataIndex) continue
-      for (const { name, protocol } of metadata.groupsOfTopic(id))
-        if (protocol === 'kafka') this.#pending.add(name)
-    }
-    this.#metadataIndex = metadata.applied.index
+/** Runs until the term ends. The first round sends all groups, because the previous coordinator may have left any. */
+function* mirrorInRounds(context: Context, coordinator: CoordinatorService): Task {
+  /** The groups whose offsets have not reached all their partitions yet. */
+  const pending = new Set<string>()
+  let refreshedMs = Number.NEGATIVE_INFINITY
+  let metadataIndex = context.metadata().applied.index
+  for (;;) {
+    const metadata = context.metadata()
+    const nowMs = context.host.monotonicMs()
+    const isRefresh = nowMs - refreshedMs >= refreshMs
+    if (isRefresh) refreshedMs = nowMs
+    const due = isRefresh
+      ? metadata.state.groups.all.values()
+      : ofGrownTopics(metadata, metadataIndex)
+    for (const { name, protocol } of due) if (protocol === 'kafka') pending.add(name)
+    metadataIndex = metadata.applied.index
+    if (pending.size > 0 || coordinator.hasChanges) yield* round(context, pending)
+    yield* sleep(roundMs)
   }
+}
 
-  *#round(nowMs: number): Task {
-    this.#dueMs = Infinity
-    try {
-      yield* askCoordinator(this.#context, (groups) => {
-        for (const name of groups.takeChanged()) this.#pending.add(name)
-      })
-      for (const left = [...this.#pending]; left.length > 0; ) {
-        const mirrored = yield* mirrorGroups(this.#context, left.splice(0, groupsPerRead))
-        for (const name of mirrored) this.#pending.delete(name)
-      }
-    } catch (error) {
-      // The leadership has ended, or the coordinator is overloaded. The groups stay pending.
-      if (!(error instanceof QuorateError)) throw error
-    } finally {
-      this.#dueMs = nowMs + roundMs
-    }
+/**
+ * Returns the groups of the topics that have got more partitions after a metadata index. An added partition starts a
+ * cursor for every registered group, and that cursor must not hold back producers or retention if the group has never
+ * committed.
+ */
+function* ofGrownTopics(metadata: MetadataMachine, afterIndex: number) {
+  if (metadata.applied.index === afterIndex) return
+  for (const { id, growths } of metadata.state.topics.values())
+    if ((growths?.at(-1)?.index ?? 0) > afterIndex) yield* metadata.groupsOfTopic(id)
+}
+
+/** Sends the offsets of all changed and pending groups. It never throws, and a group that fails stays pending. */
+function* round(context: Context, pending: Set<string>): Task {
+  try {
+    yield* askCoordinator(context, (groups) => {
+      for (const name of groups.takeChanged()) pending.add(name)
+    })
+    for (const left = [...pending]; left.length > 0; )
+      for (const name of yield* mirrorGroups(context, left.splice(0, groupsPerRead)))
+        pending.delete(name)
+  } catch (error) {
+    // A QuorateError means that the coordinator is overloaded. Anything else is a defect.
+    if (!(error instanceof QuorateError)) inBackground(context).failed(error)
   }
 }
 

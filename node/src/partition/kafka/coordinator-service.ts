@@ -121,6 +121,10 @@ export class CoordinatorService implements LeaderService {
   get hasChanges(): boolean {
     return this.#groups?.hasChanges === true
   }
+  /** The scope of this term. Work that only the coordinator may do runs in it. */
+  get scope(): LeaderContext['scope'] {
+    return this.#leadership.scope
+  }
   get appliedIndex(): number {
     return this.#leadership.machine.applied.index
   }
