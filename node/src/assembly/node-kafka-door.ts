@@ -4,7 +4,7 @@ import type { Dispatch } from '../api/request.ts'
 import { kafkaLimitsWithin } from '../doors/kafka/limits.ts'
 import { KafkaDoor } from '../doors/kafka/listener.ts'
 import type { NodeParts } from '../duties/node-parts.ts'
-import type { Dispatcher } from '../handlers/common/context.ts'
+import type { Dispatcher, DispatchWithHandler } from '../handlers/common/context.ts'
 import { adapters } from '../handlers/kafka/adapters.ts'
 import { kafkaSessions } from '../handlers/kafka/session.ts'
 import { kafkaLevel } from '../limits/level.ts'
@@ -15,7 +15,10 @@ type DoorParts = Pick<
 >
 
 /** Returns the door, which does not listen yet, or undefined if the node has no Kafka address. */
-export function createKafkaDoor(parts: DoorParts, dispatch: Dispatcher): KafkaDoor | undefined {
+export function createKafkaDoor(
+  parts: DoorParts,
+  dispatch: DispatchWithHandler,
+): KafkaDoor | undefined {
   const { options, environment, open, guard, logins, shares } = parts
   const { host, log } = environment
   if (options.kafka === undefined) return undefined

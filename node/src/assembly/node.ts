@@ -26,7 +26,7 @@ import { Registrar } from '../duties/node-registration.ts'
 import { type ShardTerm, stopNode } from '../duties/node-stop.ts'
 import { NodeWatch, type Watched } from '../duties/node-watch.ts'
 import { admit } from '../duties/request-admission.ts'
-import type { Dispatcher, NodeContext } from '../handlers/common/context.ts'
+import type { DispatchWithHandler, NodeContext } from '../handlers/common/context.ts'
 import { mayHaveQuorum } from '../handlers/common/metadata.ts'
 import { SettingsReview } from '../handlers/consumers/settings-review.ts'
 import { createDispatch, createPrecheck } from '../handlers/dispatch.ts'
@@ -68,7 +68,7 @@ export class BrokerNode {
   #door!: NatsDoor
   #mesh!: Mesh
   #context!: PeerContext
-  #dispatch!: Dispatcher
+  #dispatch!: DispatchWithHandler
   #metadataActor!: ActorRef<MetadataMessage>
   #supervisor: ActorRef<SupervisorMessage> | undefined
   #address = ''

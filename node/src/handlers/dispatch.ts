@@ -16,7 +16,12 @@ import type { AnyRequest, ApiCall, ApiRequest } from '../api/request.ts'
 import { invariant } from '../observe/invariants.ts'
 import { runTask, type Task } from '../scheduling/task.ts'
 import { readsDeadLetters, refusalOf } from './common/authorize.ts'
-import type { Dispatcher, Handler, Handlers, NodeContext } from './common/context.ts'
+import type {
+  DispatchWithHandler,
+  Handlers,
+  NodeContext,
+  OperationHandler,
+} from './common/context.ts'
 import { earlyNeeds } from './common/early-needs.ts'
 import { checkGroupName } from './common/group-protocol.ts'
 import { reachLevel, synchronize } from './common/metadata.ts'
@@ -40,10 +45,10 @@ const usualHandlers: Partial<Handlers<Verb>> = handlers satisfies Handlers<
 export function createDispatch(
   context: NodeContext,
   { defect, times }: DispatchOptions,
-): Dispatcher {
+): DispatchWithHandler {
   const deadlines = new DeadlinePolicy(context)
-  return <Each extends Verb>(received: ApiCall<Each>, given?: Handler<Each>): void => {
-    const handler: Handler<Each> | undefined = given ?? usualHandlers[received.verb]
+  return <Each extends Verb>(received: ApiCall<Each>, given?: OperationHandler<Each>): void => {
+    const handler: OperationHandler<Each> | undefined = given ?? usualHandlers[received.verb]
     invariant(handler !== undefined, 'an operation has a handler')
     invariant(!received.isForwarded || received.caller.isTrustedPeer, 'only peers forward requests')
     checkNames(received)
@@ -76,7 +81,7 @@ export function createDispatch(
 function* serve<Each extends Verb>(
   context: NodeContext,
   given: ApiRequest<Each>,
-  handler: Handler<Each>,
+  handler: OperationHandler<Each>,
   laterNeeds: readonly Need[] | undefined,
 ): Task {
   const { level } = operationOf(given.verb)

@@ -95,15 +95,18 @@ export type ReplyTask<Each extends Verb> = Task<ReplyOf<Each>>
  * Serves one operation. A handler returns no task, and calls `request.respond` itself, if it never waits or if it only
  * passes the client library's request to a partition, as `write`, `take` and `settle` do.
  */
-export type Handler<Each extends Verb> = (
+export type OperationHandler<Each extends Verb> = (
   context: NodeContext,
   request: ApiRequest<Each>,
 ) => ReplyTask<Each> | undefined
 
-export type Handlers<Verbs extends Verb> = { readonly [Each in Verbs]: Handler<Each> }
+export type Handlers<Verbs extends Verb> = { readonly [Each in Verbs]: OperationHandler<Each> }
 
 /** A `Dispatch` that can be given the handler. The operations of the Kafka door have no other. */
-export type Dispatcher = <Each extends Verb>(call: ApiCall<Each>, handler?: Handler<Each>) => void
+export type DispatchWithHandler = <Each extends Verb>(
+  call: ApiCall<Each>,
+  handler?: OperationHandler<Each>,
+) => void
 
 export type AnyPeerMethod = PeerMethod<unknown, unknown, NodeContext>
 

@@ -31,7 +31,7 @@ import { nativeOffsets } from './native-offsets.ts'
 import { auditMoves, type OffsetMove } from './offset-audit.ts'
 import { attempt, type KafkaCall, oneOperation, serveEach } from './operations.ts'
 import { protocolOf, registerKafkaGroup, unregisterKafkaGroup } from './registration.ts'
-import type { Exchange, KafkaAdapters } from './session.ts'
+import type { KafkaAdapters, SessionExchange } from './session.ts'
 import { findKafkaTopic, kafkaNameOf, topicRefusal, visibleKafkaTopic } from './topic-names.ts'
 
 type Context = Authorizing & Needs<'host' | 'kafka' | 'metadataLog' | 'peers'>
@@ -188,7 +188,7 @@ function wantedByGroup(groups: KafkaRequest<'OffsetFetch'>['groups']): Map<strin
 }
 
 function* fetchOffsets(
-  exchange: Exchange,
+  exchange: SessionExchange,
   group: string,
   wanted: Wanted,
   requireStable: boolean,

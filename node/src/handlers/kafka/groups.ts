@@ -25,7 +25,7 @@ import { deleteAtCoordinator } from './group-admin.ts'
 import { brokerOf } from './metadata.ts'
 import { attempt, type KafkaCall, oneOperation, serveEach } from './operations.ts'
 import { nativeGroupNames, protocolOf, unregisterKafkaGroup } from './registration.ts'
-import type { Exchange, KafkaAdapters } from './session.ts'
+import type { KafkaAdapters, SessionExchange } from './session.ts'
 
 type Context = Needs<'cluster' | 'guard' | 'host' | 'kafka' | 'metadata' | 'metadataLog'>
 
@@ -73,7 +73,7 @@ function* coordinatorBroker(context: Context) {
   )
 }
 
-function* findCoordinator(exchange: Exchange, keyType: number) {
+function* findCoordinator(exchange: SessionExchange, keyType: number) {
   if (keyType !== keyTypes.group && keyType !== keyTypes.transaction) {
     const errorMessage = `coordinators of key type ${keyType} are not served by quorate`
     return { ...noBroker, errorCode: kafkaErrors.INVALID_REQUEST, errorMessage }

@@ -8,17 +8,17 @@ import { invalidKafkaName } from '../../api/kafka-errors.ts'
 import type { AnyRequest, CallResult } from '../../api/request.ts'
 import { all, sleep, type Task, waitFor } from '../../scheduling/task.ts'
 import type { NodeContext } from '../common/context.ts'
-import type { Exchange } from './session.ts'
+import type { SessionExchange } from './session.ts'
 
 /** An operation that the dispatcher has admitted. */
 export interface KafkaCall<Body = unknown> extends AnyRequest {
-  readonly exchange: Exchange
+  readonly exchange: SessionExchange
   readonly body: Body
 }
 
 /** Runs an operation for the client, within the deadline of the task, and returns the handler's reply or its error. */
 export function attempt<Each extends Verb, Body extends RequestOf<Each>, Reply>(
-  exchange: Exchange,
+  exchange: SessionExchange,
   verb: Each,
   {
     topic,
@@ -69,7 +69,7 @@ export function oneOperation<
   readonly verb: Each
   readonly serve: (context: NodeContext, call: KafkaCall<Request>) => Task<NoInfer<Response>>
   readonly failed: (error: QuorateError, request: Request) => NoInfer<Response>
-}): (exchange: Exchange, request: Request) => Task<Response> {
+}): (exchange: SessionExchange, request: Request) => Task<Response> {
   return function* (exchange, body) {
     const group = 'groupId' in body ? String(body.groupId) : ''
     const outcome = yield* attempt(exchange, row.verb, { group, body }, row.serve)
@@ -89,7 +89,7 @@ const itemsAtOnce = 16
  * stops early if the client disconnects, because the request then no longer counts against the memory budget.
  */
 export function* serveEach<Item, Result>(
-  { caller }: Exchange,
+  { caller }: SessionExchange,
   [...items]: Iterable<Item>,
   serve: (item: Item) => Task<Result>,
 ): Task<Result[]> {

@@ -36,7 +36,7 @@ import {
   locate,
   type PartitionsContext,
 } from './partitions.ts'
-import type { Exchange, KafkaAdapters } from './session.ts'
+import type { KafkaAdapters, SessionExchange } from './session.ts'
 import { lookUpTransaction, type TransactionOf } from './transaction-lookup.ts'
 import { type KafkaWrite, type KafkaWritten, streamKey } from './unknown-producers.ts'
 import { WriteWindow } from './write-window.ts'
@@ -50,7 +50,7 @@ type WriteAnswer = Pick<WriteResult, 'error' | 'detail' | 'offset' | 'duplicate'
 const overloaded: WriteAnswer = { error: 'QUORATE_OVERLOADED', offset: -1, duplicate: false }
 
 function* produce(
-  exchange: Exchange,
+  exchange: SessionExchange,
   { acks, transactionalId }: KafkaRequest<'Produce'>,
   writes: readonly KafkaWrite[],
 ): Task<() => KafkaWritten> {
@@ -76,11 +76,11 @@ function handleProduce(context: Context, request: Request): Task<readonly KafkaW
 }
 
 function* locateAndWrite(context: Context, request: Request, respond: Respond): Steps {
-  const { caller, exchange } = request
+  const { session } = request.exchange
   const { writes } = request.body
   const partitions = yield* locate(context, request, 'produce', writes)
   const compressed = yield* compressedBatchesOf(writes, partitions)
-  if (compressed.length === 0 && exchange.session.lastStarted?.hasFired !== false) {
+  if (compressed.length === 0 && session.lastStarted?.hasFired !== false) {
     yield* writeAll(context, request, respond, partitions)
     return
   }

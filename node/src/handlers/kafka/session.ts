@@ -5,7 +5,7 @@ import type { AdaptedApi, KafkaExchange, ServeKafkaApi } from '../../doors/kafka
 import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import type { Signal, Task } from '../../scheduling/task.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
-import type { Dispatcher } from '../common/context.ts'
+import type { DispatchWithHandler } from '../common/context.ts'
 import { HeldContents } from './held-contents.ts'
 import type { RefusedBatch } from './produce.ts'
 import { UnknownProducers } from './unknown-producers.ts'
@@ -13,7 +13,7 @@ import type { WriteWindow } from './write-window.ts'
 
 /** What all sessions of a node share. */
 interface SharedState {
-  readonly dispatch: Dispatcher
+  readonly dispatch: DispatchWithHandler
   /** The write window of each replica, by the replica's actor. */
   readonly windows: WeakMap<object, WriteWindow>
   readonly heldContents: HeldContents
@@ -33,7 +33,7 @@ interface Session extends SharedState {
 }
 
 /** What an adapter knows about a request besides its body. */
-export interface Exchange extends KafkaExchange {
+export interface SessionExchange extends KafkaExchange {
   readonly session: Session
 }
 
@@ -43,13 +43,16 @@ export interface Exchange extends KafkaExchange {
  */
 export type KafkaAdapters = {
   readonly [Api in AdaptedApi]: (
-    exchange: Exchange,
+    exchange: SessionExchange,
     request: KafkaRequest<Api>,
   ) => Task<KafkaResponse<Api>>
 }
 
 /** Returns the function that opens a session for each connection of one node. */
-export function kafkaSessions(dispatch: Dispatcher, adapters: KafkaAdapters): () => ServeKafkaApi {
+export function kafkaSessions(
+  dispatch: DispatchWithHandler,
+  adapters: KafkaAdapters,
+): () => ServeKafkaApi {
   const node: SharedState = { dispatch, windows: new WeakMap(), heldContents: new HeldContents() }
   return () => {
     const session: Session = {

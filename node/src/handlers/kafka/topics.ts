@@ -37,7 +37,7 @@ import { deleteAndWait } from '../topics/delete.ts'
 import { checkGrowth, grow, growthRisks } from '../topics/grow.ts'
 import { topicFinder } from './metadata.ts'
 import { attempt, type KafkaCall, ready, serveEach } from './operations.ts'
-import type { Exchange, KafkaAdapters } from './session.ts'
+import type { KafkaAdapters, SessionExchange } from './session.ts'
 import {
   changedOptions,
   configOf,
@@ -184,7 +184,7 @@ function shapeOf(
 }
 
 function* deleteTopic(
-  exchange: Exchange,
+  exchange: SessionExchange,
   asked: KafkaTopicReference,
 ): Task<KafkaResponse<'DeleteTopics'>['responses'][number]> {
   const uuid = 'uuid' in asked ? asked.uuid : undefined
@@ -252,7 +252,7 @@ function* handleDeleteRecords(
 
 /** Serves AlterConfigs and IncrementalAlterConfigs. `resets` are applied to each topic before its own changes. */
 function* alterAll(
-  exchange: Exchange,
+  exchange: SessionExchange,
   request: { readonly resources: readonly AlteredResource[]; readonly validateOnly: boolean },
   resets: readonly KafkaConfigChange[],
 ): Task<KafkaResponse<'AlterConfigs'>> {
@@ -337,7 +337,7 @@ function* handleGrow(
 }
 
 function* entriesOf(
-  exchange: Exchange,
+  exchange: SessionExchange,
   body: Resource,
 ): Task<CallResult<readonly KafkaConfigEntry[]>> {
   const { resourceType: type, resourceName: name } = body

@@ -21,7 +21,7 @@ import { newProducerId } from '../records/write.ts'
 import { askCoordinator, localCoordinator, whileCoordinating } from './coordinator.ts'
 import { commitOffsets, resolve, withEach } from './group-offsets.ts'
 import { attempt, type KafkaCall, oneOperation, ready } from './operations.ts'
-import type { Exchange, KafkaAdapters } from './session.ts'
+import type { KafkaAdapters, SessionExchange } from './session.ts'
 import { findKafkaTopic } from './topic-names.ts'
 
 type Context = Authorizing & Needs<'host' | 'kafka' | 'metadataLog' | 'peers'>
@@ -36,7 +36,7 @@ function errorOf(error: QuorateError): number {
 }
 
 /** Replaces INVALID_PRODUCER_EPOCH with PRODUCER_FENCED if the request's version is `since` or later. */
-function inVersion({ version }: Exchange, since: number, errorCode: number): number {
+function inVersion({ version }: SessionExchange, since: number, errorCode: number): number {
   return errorCode === INVALID_PRODUCER_EPOCH && version >= since ? PRODUCER_FENCED : errorCode
 }
 
@@ -44,7 +44,7 @@ function inVersion({ version }: Exchange, since: number, errorCode: number): num
  * Returns an error code unless the client may use the transactional id. This check runs first, because Kafka has
  * different errors for a missing right on the id and on a group or topic.
  */
-function* checkId(exchange: Exchange, transactionalId: string): Task<number> {
+function* checkId(exchange: SessionExchange, transactionalId: string): Task<number> {
   const body = { transactionalId }
   const outcome = yield* attempt(exchange, 'kafka-check-transactional-id', { body }, () =>
     ready(NONE),
