@@ -1,10 +1,9 @@
 // Connects the Kafka door to the parts of its node, and decides when the node can serve Kafka clients.
 
-import type { Dispatch } from '../api/request.ts'
 import { kafkaLimitsWithin } from '../doors/kafka/limits.ts'
 import { KafkaDoor } from '../doors/kafka/listener.ts'
 import type { NodeParts } from '../duties/node-parts.ts'
-import type { Dispatcher, DispatchWithHandler } from '../handlers/common/context.ts'
+import type { DispatchWithHandler } from '../handlers/common/context.ts'
 import { adapters } from '../handlers/kafka/adapters.ts'
 import { kafkaSessions } from '../handlers/kafka/session.ts'
 import { kafkaLevel } from '../limits/level.ts'
