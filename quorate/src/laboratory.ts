@@ -83,7 +83,7 @@ export { checkHistory } from '@quorate/laboratory/simulator/checkers/check-histo
 export { GroupLedger } from '@quorate/laboratory/simulator/checkers/group-ledger'
 export { OneLeader } from '@quorate/laboratory/simulator/checkers/one-leader'
 export { FaultAtlas } from '@quorate/laboratory/simulator/cluster/atlas'
-export { SimulatedCluster } from '@quorate/laboratory/simulator/cluster/cluster'
+export { PublishedCluster as SimulatedCluster } from '@quorate/laboratory/simulator/cluster/published-cluster'
 export type { SimulatedNode } from '@quorate/laboratory/simulator/cluster/simulated-node'
 export { dataFolder } from '@quorate/laboratory/simulator/cluster/simulated-node'
 export { aim } from '@quorate/laboratory/simulator/cluster/targets'

@@ -50,14 +50,11 @@ class CombinedTraffic implements FeatureHooks {
   /** The sender in the current process of each client. */
   readonly #senders = new Map<SimulatedClient, CombinedSender>()
   #topicsAsked = firstTopics
-  /** Nodes that start before this time are limited to feature level 5, as if they ran an older version. */
-  #upgradeMs: number
   #isCalm = false
 
   constructor(cluster: SimulatedCluster, workload: Workload) {
     this.witness = cluster.witness(CombinedWitness)
     this.#cluster = cluster
-    this.#upgradeMs = cluster.plan.combined?.upgradeAtMs ? Infinity : 0
     this.#clients = workload.clients
     this.#operator = new CombinedOperator(cluster, workload.reader)
     this.#groups = this.witness.groups.map((_, number) => {
@@ -70,7 +67,7 @@ class CombinedTraffic implements FeatureHooks {
   }
 
   nodeOptions(): Partial<NodeOptions> {
-    return this.#cluster.simulation.nowMs < this.#upgradeMs ? { levelMax: backlogLevel } : {}
+    return this.witness.levelOptions
   }
 
   prepare(): boolean {
@@ -86,7 +83,7 @@ class CombinedTraffic implements FeatureHooks {
 
   start(): void {
     const { simulation, plan } = this.#cluster
-    this.#upgradeMs = simulation.nowMs + plan.combined!.upgradeAtMs
+    this.witness.upgradeMs = simulation.nowMs + plan.combined!.upgradeAtMs
     for (const [number, client] of this.#clients.entries()) {
       this.#startIn(client)
       for (const group of this.#groups) group.add(client, number * group.plan.disagree)

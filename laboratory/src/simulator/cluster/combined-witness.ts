@@ -4,9 +4,10 @@
 // node's progress.
 
 import { simulatedEpochMs } from '@quorate/actors/testing'
-import type { Witness } from '@quorate/node/config/node-environment'
+import type { NodeOptions, Witness } from '@quorate/node/config/node-environment'
 import type { WireReply, WireRequest } from '@quorate/node/doors/nats/wire'
 import type { NodeContext } from '@quorate/node/handlers/common/context'
+import { backlogLevel } from '@quorate/node/limits/level'
 import type { MetadataMachine } from '@quorate/node/metadata/machine'
 import { offsetsOf } from '@quorate/node/partition/cursors/offset-set'
 import type { CursorChange } from '@quorate/node/partition/parts/cursor-entry'
@@ -72,6 +73,8 @@ const decoder = new TextDecoder()
 export class CombinedWitness implements ClusterWitness {
   readonly ledger: EndLedger
   readonly violations: readonly string[]
+  /** Nodes that start before this time are limited to feature level 5, as if they ran an older version. */
+  upgradeMs: number
   readonly groups: readonly PlannedGroup[]
   /** All sends, by value. */
   readonly sent = new Map<string, CombinedSend>()
@@ -94,6 +97,7 @@ export class CombinedWitness implements ClusterWitness {
     this.#cluster = cluster
     this.ledger = new EndLedger(unsettled === 'expire')
     this.violations = this.ledger.violations
+    this.upgradeMs = combined?.upgradeAtMs ? Infinity : 0
     this.groups = (combined?.groups ?? []).map((plan, number) => ({
       plan,
       name: groupNameOf(number),
@@ -101,6 +105,12 @@ export class CombinedWitness implements ClusterWitness {
       asked: new Set(),
       deliveriesMs: [],
     }))
+  }
+
+  /** The options that limit the feature level of a node that starts now. */
+  get levelOptions(): Pick<NodeOptions, 'levelMax'> {
+    const isHeld = this.#cluster.simulation.nowMs < this.upgradeMs
+    return isHeld ? { levelMax: backlogLevel } : {}
   }
 
   /** The metadata of the node that has applied the most entries. */
