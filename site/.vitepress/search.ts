@@ -31,13 +31,16 @@ export const search: DefaultTheme.LocalSearchOptions = {
       ...{ fields: ['title', 'titles', 'text', 'links'] },
       extractField: (section, field) => (field === 'links' ? linkTextsOf(section) : section[field]),
       // An error code or a metric is found both by its whole name and by each of its words.
-      // "Back up", "set up", "log in" and "time out" are the same as their nouns.
+      // "Back up", "set up", "log in", "time out" and "data center" are one word each.
       tokenize: (text) => [
-        ...(text.match(/(?:back up|set up|log in|times? out)\b|[\p{L}\p{N}]+/giu) ?? []),
+        ...(text.match(
+          /(?:back up|set up|log in|time[sd]? out|data center|\w+n['’]t)\b|[\p{L}\p{N}]+/giu,
+        ) ?? []),
         ...(text.match(/\b\w+_\w+/g) ?? []),
       ],
       processTerm: (word) => {
-        const lowerCase = word.toLowerCase().replace(/s? /, '')
+        const lowerCase = word.toLowerCase().replace(/[sd]? /, '')
+        if (/n['’]t$|^cannot$/.test(lowerCase)) return 'not'
         const stopWords =
           /^(?:an?|the|i|my|we|our|you|your|it|its|this|that|there|how|what|why|which|when|where|do|does|is|are|be|can|should|will|to|of|in|on|for|from|with|by|and|or|if|use|using|get|see|happens?|being|only|per|all|as|at|me|have|want|make|sure|anything|quorate)$/
         if (stopWords.test(lowerCase)) return null
@@ -59,12 +62,22 @@ export const search: DefaultTheme.LocalSearchOptions = {
           ['keep', 'kept'],
           ['container', 'docker'],
           ['tls', 'ssl'],
-          ['login', 'auth', 'authenticat'],
+          ['authenticat', 'auth'],
           ['consum', 'subscrib'],
           ['install', 'setup'],
           ['larg', 'big'],
           ['performanc', 'fast'],
           ['right', 'permiss'],
+          ['acl', 'authoriz', 'authorizat'],
+          ['zon', 'rack', 'datacenter'],
+          ['damag', 'corrupt'],
+          ['stuck', 'stal', 'hang'],
+          ['recurr', 'repeatabl', 'periodic'],
+          ['memory', 'ram', 'oom', 'oomkil'],
+          ['crash', 'die', 'died'],
+          ['toleranc', 'tolerant', 'tolerat'],
+          ['increas', 'rais'],
+          ['reduc', 'decreas', 'shrink'],
           ['duplicat', 'twic'],
         ]
         return synonyms.find((stems) => stems.includes(stem))?.[0] ?? stem
@@ -73,7 +86,9 @@ export const search: DefaultTheme.LocalSearchOptions = {
     searchOptions: {
       // In a query, an error code or a metric stays whole.
       tokenize: (query) =>
-        query.match(/(?:back up|set up|log in|times? out)\b|[\p{L}\p{N}_]+/giu) ?? [],
+        query.match(
+          /(?:back up|set up|log in|time[sd]? out|data center|\w+n['’]t)\b|[\p{L}\p{N}_]+/giu,
+        ) ?? [],
       // A question has words that its answer lacks. A section still ranks higher the more of them it has.
       combineWith: 'OR',
       boost: { title: 2, titles: 1.5, text: 1, links: 0.75 },
