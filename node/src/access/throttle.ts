@@ -1,7 +1,7 @@
 // Slows down the guessing of passwords. After five failures under one key, which stands for a name and an
 // address, one attempt is checked every two seconds, until ten minutes have passed without a failure.
 
-import { invariant, required } from '../observe/invariants.ts'
+import { invariant, oldestKey } from '../observe/invariants.ts'
 
 const failuresFree = 5
 const intervalMs = 2000
@@ -42,8 +42,7 @@ export class Throttle {
     count.lastMs = nowMs
     this.#counts.delete(key)
     this.#counts.set(key, count)
-    if (this.#counts.size > countsMax)
-      this.#counts.delete(required(this.#counts.keys().next().value, 'a full map has a key'))
+    if (this.#counts.size > countsMax) this.#counts.delete(oldestKey(this.#counts))
     return () => {
       count.failures -= 1
       if (count.lastMs === nowMs) count.lastMs = beforeMs

@@ -5,15 +5,35 @@
 import { noProbe } from '@quorate/actors'
 import type { NodeProbe } from './probes.ts'
 
+/** Kept apart from the assertions, so that they are small enough for V8 to inline everywhere. */
+function fail(claim: string): never {
+  throw new Error(`assertion failed: ${claim}`)
+}
+
 /** Throws unless the condition holds. `claim` says what should be true. */
 export function invariant(condition: boolean, claim: string): asserts condition {
-  if (!condition) throw new Error(`assertion failed: ${claim}`)
+  if (!condition) fail(claim)
 }
 
 /** Returns `value`, and throws if it is undefined. `claim` states the precondition for the error message. */
 export function required<Value>(value: Value | undefined, claim: string): Value {
-  invariant(value !== undefined, claim)
+  if (value === undefined) fail(claim)
   return value
+}
+
+/**
+ * Checks a read by index, as in `inBounds(words[at])`. Use it where the index follows from the array's length or layout,
+ * and `required` where there is more to say. The read stays with the caller, because one read that is shared by all
+ * kinds of arrays would be slow.
+ */
+export function inBounds<Item>(item: Item | undefined): Item {
+  if (item === undefined) fail('an index lies within its array')
+  return item
+}
+
+/** Returns the key that was inserted first into a map or set, which must not be empty. */
+export function oldestKey<Key>(items: ReadonlyMap<Key, unknown> | ReadonlySet<Key>): Key {
+  return required(items.keys().next().value, 'a collection has an item when one is evicted')
 }
 
 const itemsPerStep = 32
