@@ -41,7 +41,7 @@ export class AwaitedReplicas {
       return node !== undefined && isGone(host.shard, replica, node)
     })
     if (gone.length === 0) return
-    const names = gone.map((replica) => nodes.nodeOf(replica)!)
+    const names = gone.flatMap((replica) => nodes.nodeOf(replica) ?? [])
     event('replica.passes-over', { nodes: names, replicas: gone })
     host.step({ type: 'lost', replicas: gone })
   }

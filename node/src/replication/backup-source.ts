@@ -78,11 +78,9 @@ function readEntries(log: ShardLog, wanted: BackupReadRequest, done: Respond<Chu
   const last = Math.min(lastIndex, log.commitIndex, segmentEnd ?? lastIndex)
   const limit = { index: Math.max(index, last), bytes: limits.backupPieceBytes }
   log.read({ index }, limit, (error, _previous, entries) => {
-    if (error !== undefined || entries.length === 0) done(failedRead(log, index, error))
-    else {
-      const endsSegment = entries.at(-1)!.index === segmentEnd
-      done(pieceOf(log, { endsSegment }, encodeEntries(entries)))
-    }
+    const end = entries.at(-1)
+    if (error !== undefined || end === undefined) done(failedRead(log, index, error))
+    else done(pieceOf(log, { endsSegment: end.index === segmentEnd }, encodeEntries(entries)))
   })
 }
 

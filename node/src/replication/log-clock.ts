@@ -48,7 +48,10 @@ export class LogClock {
   }
 
   nowMs(): number {
-    const atMonotonicMs = this.#clock.monotonicMs()
+    return this.#read(this.#clock.monotonicMs())
+  }
+
+  #read(atMonotonicMs: number): number {
     const clusterTimeMs = this.#clusterTimeMs(atMonotonicMs)
     const expectedMs = this.#expectedMs(atMonotonicMs) ?? clusterTimeMs
     const jumpMs = clusterTimeMs - expectedMs
@@ -66,11 +69,11 @@ export class LogClock {
 
   /** Accepts a pending jump of the wall clock, and returns the log time including that jump. */
   settle(): number {
-    const jumpMs = this.jumpMs()
-    const { logMs, atMonotonicMs } = this.#before!
-    this.#before = { logMs: logMs + jumpMs, atMonotonicMs }
+    const atMonotonicMs = this.#clock.monotonicMs()
+    const logMs = this.#read(atMonotonicMs) + this.#jumpMs
+    this.#before = { logMs, atMonotonicMs }
     this.#jumpMs = 0
-    return logMs + jumpMs
+    return logMs
   }
 
   /** Returns the log time that is expected if the wall clock has not jumped since the previous reading. */

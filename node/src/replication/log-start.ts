@@ -4,6 +4,7 @@
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
 import { Mismatch, readJson, s } from '@quorate/protocol/private'
 import type { Chain } from '@quorate/raft'
+import { required } from '../observe/invariants.ts'
 import { chainText, parseChainText } from '../storage/log/chain.ts'
 
 export interface LogStart {
@@ -66,5 +67,5 @@ export function encodeLogStart(logStart: LogStart): Chunks {
 export function decodeLogStart(payload: Chunks): LogStart {
   const fields = readJson(payloadSchema, decoder.decode(joinChunks(payload)))
   if (fields instanceof Mismatch) throw new Error(`invalid log start: ${fields.describe()}`)
-  return { ...fields, chain: parseChainText(fields.chain)! }
+  return { ...fields, chain: required(parseChainText(fields.chain), 'the schema checks the chain') }
 }

@@ -18,11 +18,12 @@ export interface MaintenanceTimerOptions {
 
 /** Maintenance runs this many times after the last use, because it frees a cache only on finding it unused twice. */
 const runsAfterUse = 2
+const idleMsMin = 20_000
 /**
  * The periods for which a replica may stay idle, from 20 seconds to 8 months. It takes the longest one without work, so
  * it wakes a few dozen times on its way to a deadline, and no kind of work has to compute its exact due time.
  */
-const idlePeriodsMs = Array.from({ length: 11 }, (_, power) => 20_000 * 4 ** power)
+const idlePeriodsMs = Array.from({ length: 11 }, (_, power) => idleMsMin * 4 ** power)
 
 export class MaintenanceTimer implements IdleReplica {
   readonly #options: MaintenanceTimerOptions
@@ -52,7 +53,7 @@ export class MaintenanceTimer implements IdleReplica {
   #idlePeriodMs(): number {
     const isFree = (periodMs: number): boolean => !this.#options.hasWorkWithin(periodMs)
     // Most replicas have work either at once or not for days, so the shortest period is tried first, and then the longest.
-    return isFree(idlePeriodsMs[0]!) ? (idlePeriodsMs.findLast(isFree) ?? 0) : 0
+    return isFree(idleMsMin) ? (idlePeriodsMs.findLast(isFree) ?? 0) : 0
   }
 
   /** Records that something has happened to the replica. */

@@ -4,6 +4,7 @@
 import type { Host } from '@quorate/actors'
 import type { LeaderClaim, NodeHeartbeat } from '../mesh/node-heartbeat.ts'
 import { RecentDelay } from '../mesh/recent-delay.ts'
+import { required } from '../observe/invariants.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import { claimKey, OwnClaimList, PeerClaimList } from './claim-list.ts'
 import type { RaftTiming } from './raft-owner.ts'
@@ -115,7 +116,8 @@ export class PeerWatch {
   expectReply(): void {
     if (this.#state === 'new') this.#watch()
     if (this.#state !== 'silent') return
-    for (const key of this.#added) this.#set(this.#own.get(key)!, 'unreachable', 0)
+    for (const key of this.#added)
+      this.#set(required(this.#own.get(key), 'an added claim is tracked'), 'unreachable', 0)
     this.#added.clear()
   }
 

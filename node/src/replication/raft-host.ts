@@ -21,6 +21,7 @@ import {
 } from '@quorate/raft'
 import { sizeLevel } from '../limits/level.ts'
 import { watchMs } from '../mesh/silence-detector.ts'
+import { invariant, required } from '../observe/invariants.ts'
 import {
   EntryType,
   type LogEntry,
@@ -543,8 +544,9 @@ export class RaftHost {
 
   #snapshotReceived(effect: Extract<RaftEffect<LogEntry>, { type: 'snapshot-received' }>): void {
     const { snapshot, data, chunk } = effect
-    this.#intake.take(chunk!.offset, data)
-    if (!chunk!.isLast) return
+    invariant(chunk !== undefined, 'the Raft core streams snapshots')
+    this.#intake.take(chunk.offset, data)
+    if (!chunk.isLast) return
     if (this.#intake.finish(snapshot)) {
       this.#due.push(() => ({ type: 'install', snapshot }))
       this.#due.push(() => void this.#intake.forget())
@@ -597,7 +599,7 @@ export class RaftHost {
     this.#deferredBytes = 0
     this.#owner.applied(entries)
     if (this.#halted) return false
-    const { index } = entries.at(-1)!
+    const { index } = required(entries.at(-1), 'a step of applying has an entry')
     // `log.commit` must follow the owner's `apply`, because applying the entries determines where segments end.
     this.log.commit(index)
     // Evicted entries are dropped at once, because a few large ones would otherwise hold more memory than the cache.

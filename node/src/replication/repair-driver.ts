@@ -109,9 +109,10 @@ export class RepairDriver {
     this.#options.tickAfter(limits.repairRetryMs)
   }
 
-  #nextPeer(): string {
+  /** Returns undefined if the last peer has left the shard since the previous attempt. */
+  #nextPeer(): string | undefined {
     const nodes = this.#options.peers()
-    return nodes[this.#asked++ % nodes.length]!
+    return nodes[this.#asked++ % nodes.length]
   }
 
   #readOwn(work: Work): void {
@@ -152,7 +153,7 @@ export class RepairDriver {
       work.entries.push(entry)
       work.previous = entry
       if (entry.index === hole.lastIndex) {
-        this.#fill(work)
+        this.#fill(work, entry)
         return
       }
     }
@@ -172,13 +173,12 @@ export class RepairDriver {
     else this.#passOver(hole)
   }
 
-  #fill(work: Work): void {
+  #fill(work: Work, last: LogEntry): void {
     const { log } = this.#options
-    const { hole, entries } = work
+    const { hole } = work
     const isThere = log
       .holes()
       .some((each) => each.firstIndex === hole.firstIndex && sameEnd(each, hole))
-    const last = entries.at(-1)!
     const isIt = last.term === hole.last.term && sameChain(last.chain, hole.last.chain)
     if (!isThere) this.#next()
     else if (!isIt) this.#passOver(work.hole)
@@ -196,7 +196,7 @@ export class RepairDriver {
   #filled(work: Work, error: Error | undefined): void {
     if (work !== this.#work) return
     const { firstIndex, file, from, to } = work.hole
-    const lastIndex = work.entries.at(-1)!.index
+    const lastIndex = firstIndex + work.entries.length - 1
     const { event, repaired } = this.#options
     if (error !== undefined) {
       event('storage.repair-failed', {

@@ -6,6 +6,7 @@ import { QuorateError } from '@quorate/protocol'
 import type { Configuration, ReplicaId, Role } from '@quorate/raft'
 import { limits } from '../limits/limits.ts'
 import type { WorkName } from '../observe/background-work.ts'
+import { required } from '../observe/invariants.ts'
 import { EntryType, type LogEntry, type ShardKey } from '../storage/log/log-entry.ts'
 import type { ShardLog } from '../storage/log/log-view.ts'
 import type { RecoveredShard } from '../storage/storage.ts'
@@ -93,6 +94,20 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   get machine(): Machine | undefined {
     return this.#machine
   }
+  /** Works like `host`, for code that runs only after the replica is recovered. */
+  get recoveredHost(): RaftHost {
+    return required(this.#host, 'the replica is recovered before its Raft host is used')
+  }
+
+  /** Works like `machine`, for code that runs only after the replica is recovered. */
+  get recoveredMachine(): Machine {
+    return required(this.#machine, 'the replica is recovered before its machine is used')
+  }
+
+  get #recoveredMaintenance(): ReplicaMaintenance {
+    return required(this.#maintenance, 'the replica is recovered before its state changes')
+  }
+
   /** True while the replica waits for a peer to replace its lost checkpoint, which it needs to apply its log. */
   get waitsForState(): boolean {
     return this.#host === undefined && this.#lost !== undefined
@@ -233,7 +248,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
       checkpointEntries: owner.checkpointEntries,
       host,
       checkpoint,
-      freeze: () => owner.freeze(this.#machine!),
+      freeze: () => owner.freeze(this.recoveredMachine),
       work: (name, run) => this.#work(name, run),
       saved: (index, error) => self.reply({ type: 'checkpoint-saved', incarnation, index, error }),
       inTurn: (run) => self.reply({ type: 'repair', incarnation, run }),
@@ -363,7 +378,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
 
   #tickMembers(): void {
     if (!this.#owner.leading) return
-    this.#members ??= this.#driver(this.#host!)
+    this.#members ??= this.#driver(this.recoveredHost)
     if (!this.#members.tick()) return
     this.#context.setTimer('members', limits.membershipIntervalMs, { type: 'members' })
   }
@@ -387,8 +402,8 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   // ── RaftHostOwner ──────────────────────────────────────────────────────────────────────────
 
   prepare(): StateSink {
-    const host = this.#host!
-    if (this.#discardedAt === undefined && this.#owner.discard?.(this.#machine!) === true) {
+    const host = this.recoveredHost
+    if (this.#discardedAt === undefined && this.#owner.discard?.(this.recoveredMachine) === true) {
       this.#discardedAt = host.commit
       host.pauseApplying(true)
     }
@@ -398,9 +413,9 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   installed(index: number): void {
     const machine = this.#builder.installed()
     this.#machine = machine
-    if (this.#discardedAt !== undefined) this.#host!.pauseApplying(false)
+    if (this.#discardedAt !== undefined) this.recoveredHost.pauseApplying(false)
     this.#discardedAt = undefined
-    this.#maintenance!.restored(machine, index)
+    this.#recoveredMaintenance.restored(machine, index)
     this.event('snapshot.installed', { index })
     this.#owner.restored?.(machine)
   }
@@ -419,12 +434,13 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   apply(entries: readonly LogEntry[]): number {
     const { history, probe } = this.#options
     if (this.#discardedAt !== undefined) this.#reload()
-    const machine = this.#machine!
+    const machine = this.recoveredMachine
     const isShort = entries.length > 1 && probe.provoke('replica.apply-step-short')
     let workLeft = isShort ? 1 : stepWorkMax
     let count = 0
-    for (; count < entries.length && workLeft > 0; count += 1) {
-      const entry = entries[count]!
+    for (const entry of entries) {
+      if (workLeft <= 0) break
+      count += 1
       const stateBytes = machine.stateBytes ?? 0
       history.applying(entry.index)
       if (!this.#applyOne(entry)) return 0
@@ -437,7 +453,7 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   }
 
   applied(entries: readonly LogEntry[]): void {
-    this.#maintenance!.runApplied()
+    this.#recoveredMaintenance.runApplied()
     this.#owner.applied(entries)
     // A new leader continues any membership change that its predecessor left unfinished.
     const isNew = this.#members === undefined && this.#owner.leading
@@ -447,11 +463,11 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   /** Applies one entry. Returns false if it contradicts the machine's state, in which case the replica has halted. */
   #applyOne(entry: LogEntry): boolean {
     try {
-      this.#maintenance!.applied(this.#owner.applyEntry(this.#machine!, entry))
+      this.#recoveredMaintenance.applied(this.#owner.applyEntry(this.recoveredMachine, entry))
       return true
     } catch (error) {
       if (!(error instanceof MachineDisagreement)) throw error
-      this.#host!.halt(error.message)
+      this.recoveredHost.halt(error.message)
       return false
     }
   }

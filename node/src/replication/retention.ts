@@ -5,6 +5,7 @@
 // catching up delay retention for a limited time. Replicas that are down do not delay it, and receive a snapshot when
 // they return.
 import type { ReplicaId } from '@quorate/raft'
+import { required } from '../observe/invariants.ts'
 import type { RollPoint } from './log-progress.ts'
 import type { LogStart } from './log-start.ts'
 
@@ -77,8 +78,10 @@ export function decideRetention(input: RetentionInput): RetentionDecision {
   const last = wanted.at(-1)
   if (last === undefined) return rollIfOld(input)
   const due = wanted.filter(({ offset }) => kept === undefined || offset <= kept.offset)
-  if (kept !== undefined && due.length === 0) {
-    const reason = `held-back-by-group: ${kept.by}` as const
+  const [first] = due
+  if (first === undefined) {
+    const { by } = required(kept, 'only a group keeps a segment that is due')
+    const reason = `held-back-by-group: ${by}` as const
     return { kind: 'held', reason, replicas: [], wantedIndex: last.index }
   }
   const saved = new Set(input.checkpoints)
@@ -88,7 +91,7 @@ export function decideRetention(input: RetentionInput): RetentionDecision {
     const { index, offset, chain } = allowed
     return { kind: 'advance', logStart: { index, offset, chain } }
   }
-  const waitsFor = behind(due[0]!.index)
+  const waitsFor = behind(first.index)
   return {
     kind: 'held',
     reason: waitsFor.length > 0 ? 'held-back-by-replica' : 'held-back-by-checkpoint',
@@ -105,9 +108,8 @@ export function isRetentionDue(input: Limits): boolean {
 /** Returns the ends of the segments that exceed the retention limits. These are always the oldest segments. */
 export function dueRolls(input: Limits): readonly RollPoint[] {
   const { rolls } = input.machine
-  let count = 0
-  while (count < rolls.length && isDue(input, rolls[count]!)) count += 1
-  return rolls.slice(0, count)
+  const firstKept = rolls.findIndex((roll) => !isDue(input, roll))
+  return rolls.slice(0, firstKept === -1 ? rolls.length : firstKept)
 }
 
 /**

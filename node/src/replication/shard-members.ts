@@ -2,6 +2,7 @@
 // configuration entries which node each member is on, and builds new configuration entries. The Raft core decides which
 // changes are legal.
 import type { Configuration, RaftEffect } from '@quorate/raft'
+import { required } from '../observe/invariants.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
 import type { ShardLog } from '../storage/storage.ts'
 import type { EntryRun } from './entry-run.ts'
@@ -33,7 +34,8 @@ export class ShardMembers {
   /** Learns the members' nodes from the configuration entry at `index`, if that entry is in memory. */
   learn(index: number): void {
     if (index <= this.#log.base.index || index > this.#log.lastIndex) return
-    this.#nodes.learnFrom(this.#log.entriesFrom(index)[0]!)
+    const [entry] = this.#log.entriesFrom(index)
+    this.#nodes.learnFrom(required(entry, 'the entries after the base are in memory'))
   }
 
   draft(run: EntryRun, configuration: Configuration): LogEntry {

@@ -3,6 +3,7 @@
 // while pieces are being requested. The Raft core decides which replicas need a snapshot.
 import { chunksOf, joinChunks } from '@quorate/protocol'
 import type { Configuration, SnapshotPoint } from '@quorate/raft'
+import { required } from '../observe/invariants.ts'
 import { readThrough } from '../storage/checkpoints/checkpoint-file.ts'
 import { sameChain } from '../storage/log/chain.ts'
 import type { NodeOf } from '../storage/log/configuration-entry.ts'
@@ -119,7 +120,8 @@ export class SnapshotSource {
         // snapshot without that information would be useless.
         if (configuration.voters.length === 0 || !areKnown(configuration, nodeOf)) return
         const header = encodeSnapshotHeader({ mark, configuration }, crcs, nodeOf)
-        this.#held = { point: { index, term, chain, configuration }, header, slice: first! }
+        const slice = required(first, 'a checkpoint that was read has a first slice')
+        this.#held = { point: { index, term, chain, configuration }, header, slice }
         done(this.#held)
       },
     )

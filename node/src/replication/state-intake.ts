@@ -3,6 +3,7 @@
 // bytes come from storage, snapshot-intake.ts or state-fetch.ts.
 import { QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
+import { required } from '../observe/invariants.ts'
 import { sameChain } from '../storage/log/chain.ts'
 import type { CheckpointSlice, FrozenState, StoredCheckpoint } from '../storage/storage.ts'
 
@@ -88,14 +89,15 @@ export class MachineBuilder<Machine extends { readonly applied: LogPoint }> {
   /** Takes a slice of the checkpoint that storage reads while it recovers the replica. */
   read({ offset, data }: CheckpointSlice): void {
     if (offset === 0) this.#ofCheckpoint = new StateIntake(this.#codec.stateReader())
-    this.#ofCheckpoint!.take(data)
+    required(this.#ofCheckpoint, 'a checkpoint is read from its first byte').take(data)
   }
 
   /** Returns the recovered machine. Throws a QuorateError if the checkpoint is not a valid state. */
   recovered(checkpoint: StoredCheckpoint | undefined): Machine {
     const intake = this.#ofCheckpoint
     this.#ofCheckpoint = undefined
-    return checkpoint === undefined ? this.#codec.emptyMachine() : intake!.machine()
+    if (checkpoint === undefined) return this.#codec.emptyMachine()
+    return required(intake, 'storage has read the checkpoint that it recovers').machine()
   }
 
   /**
@@ -114,8 +116,9 @@ export class MachineBuilder<Machine extends { readonly applied: LogPoint }> {
     }
   }
 
+  /** Hands over the machine of a snapshot. Its sink must have finished with a valid state. */
   installed(): Machine {
-    const machine = this.#ofSnapshot!
+    const machine = required(this.#ofSnapshot, 'a snapshot is parsed before it is installed')
     this.#ofSnapshot = undefined
     return machine
   }

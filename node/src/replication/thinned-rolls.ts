@@ -33,13 +33,17 @@ export function thinnedRolls<Roll extends Position>(rolls: readonly Roll[], part
   const partMs = (last.recordsTimeMs - firstTimeMs) / parts
   const partBytes = (last.logBytes - first.logBytes) / parts
   const kept = [first]
-  for (let at = 1; at < rolls.length; at += 1) {
-    const [from, to] = [kept.at(-1)!, rolls[at + 1]]
+  let from = first
+  for (const [at, roll] of rolls.entries()) {
+    if (at === 0) continue
+    const to = rolls[at + 1]
     const isJoined =
       to !== undefined &&
       to.recordsTimeMs - Math.max(from.recordsTimeMs, firstTimeMs) <= partMs &&
       to.logBytes - from.logBytes <= partBytes
-    if (!isJoined) kept.push(rolls[at]!)
+    if (isJoined) continue
+    kept.push(roll)
+    from = roll
   }
   return kept
 }
