@@ -4,6 +4,7 @@
 // entries are on disk.
 import { QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
+import { invariant, required } from '../observe/invariants.ts'
 import { sameChain } from './log/chain.ts'
 import { type LogHole, takesPart } from './log/damage.ts'
 import { verifyEntry, verifyPayload } from './log/entry-format.ts'
@@ -42,7 +43,7 @@ export function repairHole(
     later(parts, () => done(new QuorateError('QUORATE_INVALID_ARGUMENT', detail)))
     return
   }
-  const isWhole = entries.at(-1)!.index === hole.lastIndex
+  const isWhole = entries.length === sizeOf(hole)
   const finish: StorageDone = (error) => {
     if (error === undefined && isWhole) filled(parts, log, hole, owner.damage)
     done(error)
@@ -101,7 +102,7 @@ function faultOf(hole: LogHole, entries: readonly LogEntry[]): string | undefine
     previous = entry
   }
   if (isPart) return undefined
-  const { term, chain } = entries.at(-1)!
+  const { term, chain } = required(entries.at(-1), 'a hole has at least one entry')
   return term === last.term && sameChain(chain, last.chain) ? undefined : 'another chain'
 }
 
@@ -122,7 +123,7 @@ function fillInWal(
 ): void {
   const { log, order } = replica
   for (const entry of entries) {
-    log.tail.get(entry.index)!.coming = entry
+    log.tail.at(entry.index).coming = entry
     parts.walActor.metrics.pendingBytes += entry.sizeBytes
   }
   const work = { truncateAfter: undefined, cut: [], entries, copied: true }
@@ -146,7 +147,8 @@ function fillInSegment(
   entries: readonly LogEntry[],
   done: StorageDone,
 ): void {
-  const segment = log.segmentList.find(({ last }) => last.index >= hole.firstIndex)!
+  const segment = log.segmentList.find(({ last }) => last.index >= hole.firstIndex)
+  invariant(segment !== undefined, 'a hole is dropped together with its segment')
   parts.segments.reply({ type: 'repair', task: { log, segment, hole, entries, done } })
 }
 

@@ -70,10 +70,16 @@ export class PersistOrder {
   /** Marks a request as durable. Durable requests then complete in order, up to the first one that is not durable. */
   settle(step: PersistStep): void {
     step.settled = true
-    while (this.#open[0]?.settled === true) this.#open.shift()!.done()
+    for (let first = this.#open[0]; first?.settled; first = this.#open[0]) {
+      this.#open.shift()
+      first.done()
+    }
   }
 
   #advance(): void {
-    while (this.#gate[0]?.hardStateDone === true) this.#gate.shift()!.enterWal()
+    for (let first = this.#gate[0]; first?.hardStateDone; first = this.#gate[0]) {
+      this.#gate.shift()
+      first.enterWal()
+    }
   }
 }

@@ -5,6 +5,7 @@
 // pauses while the WAL is busy. Apparent damage is read a second time before it is reported.
 import type { Actor, ActorContext } from '@quorate/actors'
 import { mayFail } from '../observe/background-work.ts'
+import { required } from '../observe/invariants.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import type { IoGate } from '../scheduling/io-gate.ts'
 import { CheckpointCheck } from './checkpoints/checkpoint.ts'
@@ -338,11 +339,11 @@ class SegmentItem implements ScrubItem {
   }
 
   feed(bytes: Uint8Array): void {
-    this.#check!.feed(bytes)
+    required(this.#check, 'the check of a file has begun').feed(bytes)
   }
 
   finish(): ScrubFinding[] {
-    const check = this.#check!
+    const check = required(this.#check, 'the check of a file has begun')
     check.finish()
     return check.damage.map((range) => this.#finding(range))
   }
@@ -383,11 +384,11 @@ class CheckpointItem implements ScrubItem {
   }
 
   feed(bytes: Uint8Array): void {
-    this.#check!.feed(bytes)
+    required(this.#check, 'the check of a file has begun').feed(bytes)
   }
 
   finish(): ScrubFinding[] {
-    const found = this.#check!.finish()
+    const found = required(this.#check, 'the check of a file has begun').finish()
     this.#check = undefined
     if (typeof found === 'object' && found.index === this.#index) return []
     return [this.#finding('it is damaged', this.sizeBytes)]

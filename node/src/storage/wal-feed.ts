@@ -30,8 +30,10 @@ export function feedWal(
 ): void {
   const runs = splitEntries(work.entries, partBytes(parts))
   if (runs.length === 0) runs.push([])
-  for (let number = 0; number < runs.length; number += 1) {
-    const isFirst = number === 0
+  let number = 0
+  for (const entries of runs) {
+    number += 1
+    const isFirst = number === 1
     parts.wal.reply({
       type: 'append',
       request: {
@@ -42,8 +44,8 @@ export function feedWal(
         copied: work.copied,
         truncateAfter: isFirst ? work.truncateAfter : undefined,
         cut: isFirst ? work.cut : [],
-        entries: runs[number]!,
-        written: number === runs.length - 1 ? written : ignore,
+        entries,
+        written: number === runs.length ? written : ignore,
       },
     })
   }

@@ -372,7 +372,7 @@ class NodeFile implements DiskFile {
     try {
       fs.fdatasyncSync(this.#descriptor)
     } catch (error) {
-      throw this.#remember(wrap(this.path, error))!
+      throw this.#remember(wrap(this.path, error))
     }
   }
 

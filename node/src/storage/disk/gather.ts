@@ -2,6 +2,8 @@
 // into a slab, large ones are passed by reference, and the list is kept short enough for one system
 // call. The WAL (wal-batch.ts) and the segment writer use it.
 
+import { required } from '../../observe/invariants.ts'
+
 /**
  * Pieces below this size are copied into a shared buffer, which costs less than adding another
  * buffer to the vectored write.
@@ -75,7 +77,7 @@ export class Gatherer {
     this.pieces = []
     this.byteLength = 0
     this.#slabIndex = 0
-    this.#slab = this.#slabs[0]!
+    this.#slab = required(this.#slabs[0], 'a gatherer keeps its first slab')
     this.#used = 0
     this.#openFrom = 0
   }
@@ -118,7 +120,8 @@ export function sizeOfPieces(pieces: readonly Uint8Array[]): number {
 }
 
 function join(pieces: readonly Uint8Array[]): Uint8Array {
-  if (pieces.length === 1) return pieces[0]!
+  const [first] = pieces
+  if (first !== undefined && pieces.length === 1) return first
   const joined = new Uint8Array(sizeOfPieces(pieces))
   let position = 0
   for (const piece of pieces) {

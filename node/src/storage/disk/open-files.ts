@@ -1,5 +1,7 @@
 // A bounded cache of files that are open for reading, because each open costs a trip through the
 // thread pool. Above the limit, the least recently used idle file is closed.
+
+import { required } from '../../observe/invariants.ts'
 import type { Disk, DiskError, DiskFile } from './disk.ts'
 
 interface Entry {
@@ -42,7 +44,10 @@ export class OpenFiles {
     const used = entry
     const opened = (error: DiskError | undefined): void => {
       if (error !== undefined) done(error, undefined as never, () => {})
-      else done(undefined, used.file!, () => this.#release(used))
+      else {
+        const file = required(used.file, 'a file is open unless opening it has failed')
+        done(undefined, file, () => this.#release(used))
+      }
     }
     if (entry.file !== undefined) opened(undefined)
     else entry.waiting.push(opened)

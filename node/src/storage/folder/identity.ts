@@ -90,8 +90,8 @@ export function recoverIdentitySync(
   const names = disk.listSync(folder).filter((name) => !bystanders.has(name) && !isLockName(name))
   if (names.length === 0) throw new QuorateError('QUORATE_DATA_NOT_FORMATTED', folder)
   const paths = identityPaths(folder)
-  const bytes = paths.map((path) => readCheckedFileSync(disk, path))
-  if (bytes.every((copy) => copy === undefined)) {
+  const files = paths.map((path) => ({ path, bytes: readCheckedFileSync(disk, path) }))
+  if (files.every(({ bytes }) => bytes === undefined)) {
     const ours = names.includes('wal') && names.includes('hard.A')
     if (ours) throw damaged(paths[0], `both copies of the identity are missing; ${replaceIt}`)
     throw new QuorateError(
@@ -99,18 +99,19 @@ export function recoverIdentitySync(
       `${folder} holds ${names.slice(0, 3).join(', ')}`,
     )
   }
-  const copies = bytes.map((copy, position) => {
-    return copy === undefined ? 'the file is missing' : parse(copy, paths[position]!)
+  const found = files.map(({ path, bytes }) => {
+    return { path, copy: bytes === undefined ? 'the file is missing' : parse(bytes, path) }
   })
+  const copies = found.map(({ copy }) => copy)
   const identity = agreedOn(copies, paths)
-  const reports = copies.flatMap((copy, position): DamageReport[] => {
+  const reports = found.flatMap(({ path, copy }): DamageReport[] => {
     if (typeof copy !== 'string') return []
-    return [{ state: 'repaired', file: paths[position]!, from: 0, to: 0, detail: copy }]
+    return [{ state: 'repaired', file: path, from: 0, to: 0, detail: copy }]
   })
   if (mode === 'write') {
-    for (const [position, copy] of copies.entries()) {
+    for (const { path, copy } of found) {
       const isWhole = typeof copy !== 'string' && copy.formatVersion === identity.formatVersion
-      if (!isWhole) replaceFileSync(disk, paths[position]!, encodeIdentity(identity))
+      if (!isWhole) replaceFileSync(disk, path, encodeIdentity(identity))
     }
   }
   return { identity, reports }

@@ -41,10 +41,8 @@ export function replicaName(replica: {
 export function parseReplicaFolderName(
   name: string,
 ): { shard: ShardId; replicaId: number } | undefined {
-  const match = /^(\d+-\d+)\.(\d+)$/.exec(name)
-  return match === null
-    ? undefined
-    : { shard: parseShardKey(match[1]!), replicaId: Number(match[2]) }
+  const [, key, replicaId] = /^(\d+-\d+)\.(\d+)$/.exec(name) ?? []
+  return key === undefined ? undefined : { shard: parseShardKey(key), replicaId: Number(replicaId) }
 }
 
 export function segmentPath(replicaFolderPath: string, firstIndex: number): string {

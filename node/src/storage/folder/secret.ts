@@ -63,22 +63,23 @@ export function readSecretsSync(disk: Disk, folder: string, mode: 'read' | 'writ
     const help = 'copy the file from another node of the cluster'
     throw new QuorateError('QUORATE_STORAGE_DAMAGED', `${what}; ${help}`)
   }
-  const differing = [plain, checked].flatMap((copy, position) =>
-    copy !== undefined && textOf(copy) === textOf(secrets) ? [] : [position],
-  )
+  const differing = ([0, 1] as const).filter((position) => {
+    const copy = position === 0 ? plain : checked
+    return copy === undefined || textOf(copy) !== textOf(secrets)
+  })
   const isInterrupted = plain !== undefined && isEarlierRound(plain, secrets)
   if (mode === 'write') {
     // The rename of the newer copy may not be durable yet, and the node is about to act on it.
     if (isInterrupted) disk.syncFolderSync(`${folder}/wal`)
     for (const position of differing) {
-      replaceFileSync(disk, paths[position]!, encode(secrets, position))
+      replaceFileSync(disk, paths[position], encode(secrets, position))
     }
   }
   const detail = 'it did not contain the cluster secret'
   const reports = (isInterrupted ? [] : differing).map(
     (position): DamageReport => ({
       state: 'repaired',
-      file: paths[position]!,
+      file: paths[position],
       from: 0,
       to: 0,
       detail,

@@ -67,6 +67,11 @@ export function hardStatePaths(folder: string): readonly [string, string] {
   return [`${folder}/hard.A`, `${folder}/hard.B`]
 }
 
+/** Returns the letter of the file at this position in `hardStatePaths`. */
+export function letterOf(position: number): 'A' | 'B' {
+  return position === 0 ? 'A' : 'B'
+}
+
 export function slotPosition(pair: number, sequence: number): number {
   return blockBytes + pair * pairBytes + (sequence % 2) * slotBytes
 }
@@ -224,10 +229,9 @@ export function formatHardStateSync(
     ...records.map((record) => ({ kind: 'replica' as const, record })),
   ]
   const extents = Math.ceil(contents.length / pairsPerExtent)
-  const letters = ['A', 'B'] as const
   hardStatePaths(folder).forEach((path, position) => {
     const bytes = new Uint8Array(blockBytes + extents * extentBytes)
-    bytes.set(encodeHeader(letters[position]!, identity))
+    bytes.set(encodeHeader(letterOf(position), identity))
     contents.forEach((content, pair) => {
       bytes.set(encodeSlot(1, 0, content).bytes, slotPosition(pair, 1))
     })

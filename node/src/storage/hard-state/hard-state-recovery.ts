@@ -5,6 +5,7 @@
 // recovery requires are written before hard-state.ts takes over the files.
 
 import { QuorateError } from '@quorate/protocol'
+import { required } from '../../observe/invariants.ts'
 import type { Disk, DiskFile } from '../disk/disk.ts'
 import { readBytesSync } from '../disk/read-bytes.ts'
 import { replaceFileSync } from '../folder/checked-text.ts'
@@ -17,6 +18,7 @@ import {
   encodeSlot,
   extentBytes,
   hardStatePaths,
+  letterOf,
   pairBytes,
   type Slot,
   type SlotContent,
@@ -64,8 +66,6 @@ export interface RecoveredHardState {
  */
 type FoundSlot = Slot | 'empty' | 'bad' | 'absent'
 
-const letters = ['A', 'B'] as const
-
 interface FoundFile {
   readonly path: string
   readonly bytes: Uint8Array
@@ -95,14 +95,12 @@ export function recoverHardStateSync(
   mode: 'read' | 'write',
 ): RecoveredHardState {
   const found = unlessSwapped(
-    hardStatePaths(folder).map((path, position) => {
-      return readWhole(disk, path, letters[position]!, identity)
-    }),
+    hardStatePaths(folder).map((path, at) => readWhole(disk, path, letterOf(at), identity)),
   )
   const capacity = Math.max(...found.map(({ bytes }) => pairsIn(bytes)))
   const pairs: RecoveredPair[] = []
   const damaged: DamagedPair[] = []
-  const repairs: Repair[][] = [[], []]
+  const repairs: Repair[] = []
   for (let pair = 0; pair < capacity; pair += 1) {
     const slots = withoutStrays(
       [0, 1].map((parity) => found.map(({ bytes }) => foundSlotAt(bytes, pair, parity))),
@@ -117,11 +115,11 @@ export function recoverHardStateSync(
     if (newest !== undefined) pairs.push({ pair, slot: newest })
     collectRepairs(slots, pair, newest, repairs)
   }
-  const mended = repairs.reduce((sum, { length }) => sum + length, 0)
+  const mended = repairs.length
   const repaired = found.flatMap(({ path, fault }) =>
     fault === undefined ? [] : [{ path, reason: fault }],
   )
-  const slots = repairedSlots(found, repairs[0]!, capacity)
+  const slots = repairedSlots(found, repairs, capacity)
   if (mode === 'read') {
     const files = found.filter(({ path }) => disk.existsSync(path))
     return {
@@ -143,19 +141,20 @@ export function recoverHardStateSync(
 
 /** Rewrites each faulty hard-state file. If both are lost, they are created with empty slots for recovery to fill. */
 function makeAgainSync(disk: Disk, found: readonly FoundFile[], identity: WalIdentity): void {
-  for (const [position, { path, fault }] of found.entries()) {
+  for (const [position, { path, fault, bytes: own }] of found.entries()) {
     if (fault === undefined) continue
-    const own = found[position]!.bytes
-    const other = found[1 - position]!.bytes
+    const other = required(found[1 - position], 'there are two hard-state files').bytes
     const source = own.byteLength > 0 ? own : other
     const bytes = new Uint8Array(Math.max(source.byteLength, blockBytes + extentBytes))
     bytes.set(source)
-    bytes.set(encodeHeader(letters[position]!, identity))
+    bytes.set(encodeHeader(letterOf(position), identity))
     replaceFileSync(disk, path, bytes)
   }
 }
 
 interface Repair {
+  /** 0 for hard.A, and 1 for hard.B. */
+  readonly file: number
   readonly bytes: Uint8Array
   readonly position: number
 }
@@ -170,16 +169,15 @@ function repairedSlots(
     found.find(({ bytes }) => bytes.byteLength > 0)?.bytes ?? new Uint8Array(blockBytes)
   const slots = new Uint8Array(capacity * pairBytes)
   slots.set(source.subarray(blockBytes, blockBytes + slots.byteLength))
-  for (const { bytes, position } of repairs) slots.set(bytes, position - blockBytes)
+  for (const { file, bytes, position } of repairs)
+    if (file === 0) slots.set(bytes, position - blockBytes)
   return slots
 }
 
-function writeRepairsSync(
-  files: readonly DiskFile[],
-  repairs: readonly (readonly Repair[])[],
-): void {
-  files.forEach((file, position) => {
-    for (const repair of repairs[position]!) file.writeSync(repair.bytes, repair.position)
+function writeRepairsSync(files: readonly DiskFile[], repairs: readonly Repair[]): void {
+  files.forEach((file, at) => {
+    for (const repair of repairs)
+      if (repair.file === at) file.writeSync(repair.bytes, repair.position)
     // Sync even without repairs, because what was read may have been only in the page cache.
     file.syncSync()
   })
@@ -250,7 +248,7 @@ function collectRepairs(
   slots: readonly (readonly FoundSlot[])[],
   pair: number,
   newest: Slot | undefined,
-  repairs: readonly Repair[][],
+  repairs: Repair[],
 ): void {
   for (const [parity, copies] of slots.entries()) {
     for (const [file, slot] of copies.entries()) {
@@ -258,12 +256,12 @@ function collectRepairs(
       const holdsNewest = newest !== undefined && newest.sequence % 2 === parity
       if (holdsNewest) {
         if (typeof slot === 'object' && slot.sequence === newest.sequence) continue
-        repairs[file]!.push({ bytes: encodeOf(newest), position })
+        repairs.push({ file, bytes: encodeOf(newest), position })
       } else if (slot === 'bad' || slot === 'empty') {
         // Restore the older slot too. Otherwise the pair would appear damaged after the next torn write.
         const other = copies.find((copy) => typeof copy === 'object')
-        if (other !== undefined) repairs[file]!.push({ bytes: encodeOf(other), position })
-        else if (slot === 'bad') repairs[file]!.push({ bytes: new Uint8Array(slotBytes), position })
+        if (other !== undefined) repairs.push({ file, bytes: encodeOf(other), position })
+        else if (slot === 'bad') repairs.push({ file, bytes: new Uint8Array(slotBytes), position })
       }
     }
   }

@@ -4,6 +4,7 @@
 // disk is full, the write is retried until it succeeds. If a request has both hard state and
 // entries, storage.ts waits for this actor before it passes the entries to wal.ts.
 import type { Actor, ActorContext } from '@quorate/actors'
+import { inBounds, invariant } from '../../observe/invariants.ts'
 import { type Disk, type DiskError, type DiskFile, type Done, mayPass } from '../disk/disk.ts'
 import { blockBytes } from '../log-files/wal-format.ts'
 import {
@@ -76,8 +77,9 @@ export class HardStateActor implements Actor<HardStateMessage> {
 
   constructor(recovered: RecoveredHardState, options: HardStateOptions) {
     const [first, second] = recovered.files
+    invariant(first !== undefined && second !== undefined, 'recovery has opened both files')
     const { disk } = options
-    this.#files = [new HardStateFile(disk, first!), new HardStateFile(disk, second!)]
+    this.#files = [new HardStateFile(disk, first), new HardStateFile(disk, second)]
     this.#capacity = recovered.capacity
     this.#slots = recovered.slots
     this.#options = options
@@ -176,13 +178,14 @@ export class HardStateActor implements Actor<HardStateMessage> {
    */
   #joined(starts: readonly number[]): FileRange[] {
     const ranges: FileRange[] = []
-    let from = starts[0]!
+    let from: number | undefined
     for (const [index, start] of starts.entries()) {
+      from ??= start
       const end = start + slotBytes
       const next = starts[index + 1]
       if (next !== undefined && next - end <= joinedWithinBytes) continue
       ranges.push({ bytes: this.#slots.subarray(from, end), position: blockBytes + from })
-      if (next !== undefined) from = next
+      from = next
     }
     return ranges
   }
@@ -331,7 +334,7 @@ class HardStateFile {
     }
     const next = (): void => {
       while (failure === undefined && running < writesOutstandingMax && started < ranges.length) {
-        const { bytes, position } = ranges[started]!
+        const { bytes, position } = inBounds(ranges[started])
         started += 1
         running += 1
         this.#file.write([bytes], position, written)

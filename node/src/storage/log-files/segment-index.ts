@@ -3,6 +3,7 @@
 // drops rows, so that the indexes of all its segments stay within one budget. Reads then start further before the
 // entry that they want.
 
+import { inBounds } from '../../observe/invariants.ts'
 import { noTimestamp, unknownTimestamp } from '../log/record-timestamps.ts'
 import type { IndexRow, IndexRun } from './segment-format.ts'
 
@@ -52,14 +53,14 @@ export class SegmentIndex {
     if (this.#maxTimestampMs !== undefined) return this.#maxTimestampMs
     let highestMs = noTimestamp
     for (let at = 0; at < this.length; at += 1)
-      highestMs = Math.max(highestMs, this.#cells[at * width + columns.maxTimestampMs]!)
+      highestMs = Math.max(highestMs, this.cell(at, 'maxTimestampMs'))
     this.#maxTimestampMs = highestMs
     return highestMs
   }
 
   /** Returns one value of the row with this number, which must exist. */
   cell(at: number, column: Column): number {
-    return this.#cells[at * width + columns[column]]!
+    return inBounds(this.#cells[at * width + columns[column]])
   }
 
   row(at: number): IndexRow | undefined {

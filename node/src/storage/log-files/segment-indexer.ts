@@ -1,6 +1,7 @@
 // Builds the contents of one index block, while the entries before it are written to a segment. Moves, repairs and
 // restores all use it, so that they index entries in the same way.
 
+import { required } from '../../observe/invariants.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 import type { LogMark } from '../log/log-view.ts'
 import { noTimestamp, TimestampReader, unknownTimestamp } from '../log/record-timestamps.ts'
@@ -35,7 +36,8 @@ export class SegmentIndexer implements IndexRun {
       this.#duePosition = position + this.#intervalBytes
     }
     const { maxTimestampsMs: highest, rows } = this
-    highest[rows.length] = Math.max(highest[rows.length]!, this.#timestamps.highestIn(entry))
+    const beforeMs = required(highest[rows.length], 'each span has a highest timestamp')
+    highest[rows.length] = Math.max(beforeMs, this.#timestamps.highestIn(entry))
     const endOffset = nextOffset < 0 ? previous.endOffset : nextOffset
     return { index, term, chain, appendTimeMs, endOffset }
   }

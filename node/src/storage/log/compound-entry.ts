@@ -5,6 +5,7 @@
 //
 //   compound = *batch(readable) *batch(held) *change readable-bytes:uint32 held-bytes:uint32
 import { type Chunks, emptyChunks, FieldReader, sliceChunks, splitBatches } from '@quorate/protocol'
+import { required } from '../../observe/invariants.ts'
 import { EntryType, type LogEntry } from './log-entry.ts'
 
 export const trailerBytes = 8
@@ -38,7 +39,8 @@ export function sectionsOf(payload: Chunks): CompoundSections | undefined {
 /** Returns an entry's record batches that consumers can read (not the held ones), concatenated. */
 export function readableOf({ type, payload }: Content): Chunks {
   if (type === EntryType.records) return payload
-  return type === EntryType.compound ? sectionsOf(payload)!.readable : emptyChunks
+  if (type !== EntryType.compound) return emptyChunks
+  return required(sectionsOf(payload), 'an entry is verified before it is read').readable
 }
 
 export type ReadableBatch = Pick<LogEntry, 'baseOffset' | 'nextOffset' | 'payload'>

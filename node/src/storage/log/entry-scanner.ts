@@ -2,6 +2,7 @@
 // payloads refer to those blocks without being copied. It detects damaged headers, but the caller
 // must verify payloads and chain hashes. log-reader.ts, recovery and `storage dump` use it.
 import { type Chunks, emptyChunks, joinChunks, viewOf } from '@quorate/protocol'
+import { required } from '../../observe/invariants.ts'
 import { decodeEntryHeader, type EntryHeader, entryHeaderBytes } from './entry-format.ts'
 
 export interface ScannedEntry {
@@ -66,7 +67,7 @@ export class EntryScanner {
   }
 
   #decodeHeader(): EntryHeader | undefined {
-    const first = this.#pieces[0]!
+    const first = this.#piece(0)
     if (first.byteLength - this.#within < entryHeaderBytes)
       return decodeEntryHeader(viewOf(joinChunks(this.#slice(entryHeaderBytes))), 0)
     this.#view ??= viewOf(first)
@@ -76,13 +77,18 @@ export class EntryScanner {
   /** Returns the next bytes by reference, and does not advance. */
   #slice(byteLength: number): Chunks {
     if (byteLength === 0) return emptyChunks
-    const pieces = [this.#pieces[0]!.subarray(this.#within, this.#within + byteLength)]
-    for (let wanted = byteLength - pieces[0]!.byteLength; wanted > 0; ) {
-      const piece = this.#pieces[pieces.length]!.subarray(0, wanted)
+    const first = this.#piece(0).subarray(this.#within, this.#within + byteLength)
+    const pieces = [first]
+    for (let wanted = byteLength - first.byteLength; wanted > 0; ) {
+      const piece = this.#piece(pieces.length).subarray(0, wanted)
       pieces.push(piece)
       wanted -= piece.byteLength
     }
     return { pieces, byteLength }
+  }
+
+  #piece(at: number): Uint8Array {
+    return required(this.#pieces[at], 'only bytes that were fed are read')
   }
 
   #skip(byteLength: number): void {
@@ -90,8 +96,11 @@ export class EntryScanner {
     this.#available -= byteLength
     this.#within += byteLength
     let used = 0
-    while (used < pieces.length && this.#within >= pieces[used]!.byteLength)
-      this.#within -= pieces[used++]!.byteLength
+    for (const piece of pieces) {
+      if (this.#within < piece.byteLength) break
+      this.#within -= piece.byteLength
+      used += 1
+    }
     if (used === 0) return
     pieces.splice(0, used)
     this.#view = undefined

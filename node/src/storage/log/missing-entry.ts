@@ -52,10 +52,10 @@ export function isMissing(entry: LogEntry): entry is MissingEntry {
  * with the same `loss` and term.
  */
 export function splitMissing(entries: readonly LogEntry[]): (readonly LogEntry[])[] {
-  const runs: LogEntry[][] = []
+  const runs: [LogEntry, ...LogEntry[]][] = []
   for (const entry of entries) {
     const run = runs.at(-1)
-    if (run !== undefined && belongTogether(run.at(-1)!, entry)) run.push(entry)
+    if (run !== undefined && belongTogether(run[0], entry)) run.push(entry)
     else runs.push([entry])
   }
   return runs

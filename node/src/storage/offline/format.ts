@@ -4,6 +4,7 @@
 import { QuorateError } from '@quorate/protocol'
 import { type AccessTable, openTable } from '../../access/table.ts'
 import { accessLevel } from '../../limits/level.ts'
+import { required } from '../../observe/invariants.ts'
 import { ifDisksLost } from '../../text/no-quorum.ts'
 import { type Disk, DiskError, folderOf, quorateErrorOf } from '../disk/disk.ts'
 import { accessPath, encodeAccess } from '../folder/access-file.ts'
@@ -176,7 +177,9 @@ function firstRecord(plan: PublicPlan, node: PlanNode | JoinedNode): HardStateRe
   const joined = 'metadataReplicaId' in node
   return {
     shard: metadataShard,
-    replicaId: joined ? node.metadataReplicaId : metadataReplicaId(plan.nodes, node.id)!,
+    replicaId: joined
+      ? node.metadataReplicaId
+      : required(metadataReplicaId(plan.nodes, node.id), 'the cluster plan lists each founder'),
     hardState: { term: 0, votedFor: 0 },
     configuration: joined ? { voters: [] } : metadataConfiguration(plan.nodes),
     configurationIndex: 0,

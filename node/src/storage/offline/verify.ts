@@ -419,7 +419,8 @@ function mayBeTorn(
   if (here !== across || same === undefined) return false
   // A is written before B. So if the write to A was torn, B's copy of the slot is older than the
   // pair's other slot. If the write to B was torn, A's copy is newer.
-  return letter === 'A' ? same < here! || same === 0 : same > here!
+  if (letter === 'A' && same === 0) return true
+  return here !== undefined && (letter === 'A' ? same < here : same > here)
 }
 
 /** Returns a slot's sequence number, 0 if it was never written, or undefined if it is bad. */

@@ -4,6 +4,7 @@
 // files are ambiguous, the node refuses to start, or the replica is marked as possibly missing its
 // last entries (`unknown-tail`).
 
+import { invariant } from '../../observe/invariants.ts'
 import type { Disk, DiskFile } from '../disk/disk.ts'
 import { readBytesSync } from '../disk/read-bytes.ts'
 import {
@@ -108,8 +109,9 @@ function isSpare({ isHeaderRead, tornAt, cutAt }: ScannedFile): boolean {
 }
 
 function follows(earlier: ScannedFile, later: ScannedFile): boolean {
-  const last = earlier.batches.at(-1)!.directory.batchNumber
-  const first = later.batches[0]!.directory.batchNumber
+  const last = earlier.batches.at(-1)?.directory.batchNumber
+  const first = later.batches[0]?.directory.batchNumber
+  invariant(last !== undefined && first !== undefined, 'only files with batches are compared')
   // The batch numbers may be equal, because start-up writes the last batch again unless it is known to be synced.
   return first === last || first === last + 1
 }

@@ -2,6 +2,8 @@
 // interrupted work, deletes leftovers and starts a new WAL file, all synchronously. Nothing is
 // appended to the WAL file that was in use before, because a crash may have torn its last write. If
 // the last WAL batch is not proven to be synced, it is written again into the new file.
+
+import { required } from '../../observe/invariants.ts'
 import { type Disk, DiskError, quorateErrorOf } from '../disk/disk.ts'
 import {
   checkpointIndexOf,
@@ -32,7 +34,7 @@ import type { WalStart } from '../wal/wal.ts'
 import { WalBatch, type WalWork } from '../wal/wal-batch.ts'
 import { previousOf } from '../wal/wal-recovery.ts'
 import type { ScannedFile, WalRecord } from '../wal/wal-scan.ts'
-import { isSealed, type LastBatch } from '../wal/wal-sequence.ts'
+import { type LastBatch, unlessSealed } from '../wal/wal-sequence.ts'
 import { type RecoveredStore, readStoreSync } from './recovery.ts'
 
 /** The extra space, in bytes, in the small WAL file that start-up creates when the disk is nearly full. */
@@ -76,7 +78,7 @@ function withoutWalContents(store: RecoveredStore): RecoveredStore {
 }
 
 function tellOf({ wal, hard, events }: RecoveredStore, { probe }: StorageSettings): void {
-  if (wal.last !== undefined && !isSealed(wal.last)) probe.reached('storage.unproven-batch-kept')
+  if (unlessSealed(wal.last) !== undefined) probe.reached('storage.unproven-batch-kept')
   const isTorn = events.some(({ event }) => event === 'wal.tail-dropped')
   if (isTorn) probe.reached('storage.torn-batch-dropped')
   if (hard.mended > 0) probe.reached('storage.slot-mended')
@@ -167,7 +169,7 @@ function firstBatch(store: RecoveredStore): WalBatch | undefined {
   if (last === undefined && !settles) return undefined
   const batch = new WalBatch()
   const add = (work: WalWork): void => batch.add(work, () => {})
-  if (!isSealed(last)) for (const read of last!.read) for (const work of worksOf(read)) add(work)
+  for (const read of unlessSealed(last)?.read ?? []) for (const work of worksOf(read)) add(work)
   for (const { log } of store.replicas) {
     const { shard, replicaId, lastIndex } = log
     const work = { shard, replicaId, drop: false, copied: false, truncateAfter: undefined }
@@ -248,7 +250,7 @@ function previousRecords(store: RecoveredStore): number {
   const { last } = store.wal
   if (last === undefined) return 0
   const { directory } = last.batch
-  return (isSealed(last) ? directory : directory.previous).records.length
+  return (unlessSealed(last) ? directory.previous : directory).records.length
 }
 
 /** Returns true if the file is unused, intact and newer than every lost file. */
@@ -287,7 +289,8 @@ function startWal(
       // The placeholder of an unreadable entry is stored in the batch that is about to be written,
       // so it points to the new file.
       const file = isMissing(entry) ? current : byNumber.get(place.fileNumber)
-      log.recordOf(entry)!.place(file, isMissing(entry) ? current.position : place.position)
+      const record = required(log.recordOf(entry), 'a replayed entry is in the tail of its log')
+      record.place(file, isMissing(entry) ? current.position : place.position)
     }
   }
   const start = { files: [...files, current], nextFileNumber: manifest.nextWalFile }
@@ -307,7 +310,8 @@ function startWal(
   }
   current.file.syncSync()
   current.position += sizeBytes
-  if (!isSealed(last)) placeAgain(store, last!.read, current, position + directoryBytes)
+  const repeated = unlessSealed(last)
+  if (repeated !== undefined) placeAgain(store, repeated.read, current, position + directoryBytes)
   return {
     ...start,
     nextBatchNumber: batchNumber + 1,
@@ -333,15 +337,14 @@ function nextAfter(last: LastBatch | undefined): {
 } {
   if (last === undefined) return { batchNumber: 1, previous: previousOf(undefined) }
   const { directory } = last.batch
-  if (!isSealed(last)) return directory
+  if (unlessSealed(last)) return directory
   return { batchNumber: directory.batchNumber + 1, previous: previousOf(last) }
 }
 
 function kindOf(store: RecoveredStore, batch: WalBatch): BatchKind {
-  const { last } = store.wal
   if (isLosing(store)) return BatchKind.recovered
-  if (isSealed(last)) return batch.isEmpty ? BatchKind.seal : BatchKind.data
-  return last!.batch.directory.kind
+  const repeated = unlessSealed(store.wal.last)
+  return repeated?.batch.directory.kind ?? (batch.isEmpty ? BatchKind.seal : BatchKind.data)
 }
 
 /**

@@ -7,6 +7,7 @@
 // is synchronous, because nothing can be served meanwhile, not even /livez.
 
 import { QuorateError } from '@quorate/protocol'
+import { required } from '../../observe/invariants.ts'
 import type { Disk } from '../disk/disk.ts'
 import { type Identity, recoverIdentitySync } from '../folder/identity.ts'
 import {
@@ -31,6 +32,7 @@ import type { DamageReport } from '../log/damage.ts'
 import { metadataKey, metadataShard, shardKey } from '../log/log-entry.ts'
 import { rowSpacingBytes } from '../log-files/segment-index.ts'
 import { type RecoveredWal, recoverWalSync, type StorageEvent } from '../wal/wal-recovery.ts'
+import type { ReplicaReplay } from '../wal/wal-replay.ts'
 import { type RebuiltManifest, rebuildManifestSync } from './manifest-rebuild.ts'
 import {
   buildReplica,
@@ -73,10 +75,12 @@ export function readStoreSync(
   const { identity, reports } = recoverIdentitySync(disk, folder, mode)
   const secret = readSecretsSync(disk, folder, mode)
   const hard = recoverHardStateSync(disk, folder, identity, mode)
-  const whole = readManifestSync(disk, folder)
-  const rebuilt =
-    whole === undefined ? rebuildManifestSync(disk, folder, identity, hard, mode) : undefined
-  const found = whole ?? { manifest: rebuilt!.manifest, damaged: manifestPaths(folder) }
+  let found = readManifestSync(disk, folder)
+  let rebuilt: RebuiltManifest | undefined
+  if (found === undefined) {
+    rebuilt = rebuildManifestSync(disk, folder, identity, hard, mode)
+    found = { manifest: rebuilt.manifest, damaged: manifestPaths(folder) }
+  }
   const { manifest } = found
   const candidates = findReplicas(disk, folder, identity, hard, manifest, indexRowsMax)
   const settled = new Map(
@@ -90,7 +94,7 @@ export function readStoreSync(
   const replicas: RecoveredReplica[] = []
   const droppedPairs: number[] = []
   for (const candidate of candidates) {
-    const replay = wal.replicas.get(replicaName(candidate.record))!
+    const replay = replayOf(wal, candidate.record)
     if (replay.dropped) droppedPairs.push(candidate.pair)
     else {
       const replayed = replay.finish()
@@ -117,6 +121,10 @@ export function readStoreSync(
   }
 }
 
+function replayOf(wal: RecoveredWal, record: FoundReplica['record']): ReplicaReplay {
+  return required(wal.replicas.get(replicaName(record)), 'the WAL is replayed for each replica')
+}
+
 /**
  * Checks each replica's log after the manifest was rebuilt. Throws if the start of a log cannot be
  * determined, and marks the logs whose last entries may be missing.
@@ -130,7 +138,7 @@ function checkRebuilt(
 ): void {
   const [path, other] = manifestPaths(folder)
   for (const { record, segments, folder: files } of candidates) {
-    const replay = wal.replicas.get(replicaName(record))!
+    const replay = replayOf(wal, record)
     const stateIndex = Math.max(
       0,
       ...disk.listSync(files).map((name) => checkpointIndexOf(name) ?? 0),

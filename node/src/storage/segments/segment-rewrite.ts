@@ -6,6 +6,7 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { asError, mayFail } from '../../observe/background-work.ts'
+import { inBounds, required } from '../../observe/invariants.ts'
 import { type Disk, type DiskError, type DiskFile, folderOf } from '../disk/disk.ts'
 import { Gatherer } from '../disk/gather.ts'
 import { backgroundPieceBytes, create } from '../disk/replace-file.ts'
@@ -108,6 +109,10 @@ export class SegmentRewrite {
         this.#write([encodeSegmentHeader(header)], 0, () => this.#next())
       })
     })
+  }
+
+  get #openFile(): DiskFile {
+    return required(this.#file, 'the temporary file is open until the rewrite ends')
   }
 
   /** Runs a step. An exception ends the attempt in the same way as a disk error. */
@@ -242,9 +247,9 @@ export class SegmentRewrite {
     const block = encodeIndexBlock(indexPosition, this.#at, contents)
     this.#write([block], indexPosition, () => {
       this.#gated(
-        (settle) => this.#file!.sync(settle),
+        (settle) => this.#openFile.sync(settle),
         () => {
-          this.#file!.close()
+          this.#openFile.close()
           this.#file = undefined
           this.#rename({
             firstIndex: segment.firstIndex,
@@ -277,7 +282,7 @@ export class SegmentRewrite {
   }
 
   #write(pieces: readonly Uint8Array[], position: number, then: () => void): void {
-    this.#gated((settle) => this.#file!.write(pieces, position, settle), then)
+    this.#gated((settle) => this.#openFile.write(pieces, position, settle), then)
   }
 
   #gated(start: (settle: (error: DiskError | undefined) => void) => void, then: () => void): void {
@@ -303,7 +308,7 @@ export class SegmentRewrite {
 function piece(entries: readonly LogEntry[], from: number): readonly LogEntry[] {
   let to = from
   for (let bytes = 0; to < entries.length && bytes < backgroundPieceBytes; to += 1) {
-    bytes += entries[to]!.sizeBytes
+    bytes += inBounds(entries[to]).sizeBytes
   }
   return entries.slice(from, to)
 }

@@ -152,9 +152,11 @@ class SegmentScan {
     this.#appendTimeMs = appendTimeMs
   }
 
-  #openHole(): void {
+  /** Begins a hole unless the scan is in one already, and returns the entry before that hole. */
+  #openHole(): LogPoint {
     this.#hole ??= { before: this.#at, from: this.#position }
     this.#sinceRow = Number.POSITIVE_INFINITY
+    return this.#hole.before
   }
 
   #closeHole(to: number, last: LogPoint = this.#at): void {
@@ -166,8 +168,7 @@ class SegmentScan {
 
   /** Makes the rest of the segment a hole, because the scan did not reach the last entry that the manifest records. */
   #loseRest(): void {
-    this.#openHole()
-    const { before } = this.#hole!
+    const before = this.#openHole()
     while ((this.rows.at(-1)?.index ?? 0) > before.index) this.rows.pop()
     this.#closeHole(this.#state.sizeBytes, this.#state.last)
   }
@@ -178,7 +179,7 @@ class SegmentScan {
    * because a repair is verified against the chain hash of the hole's last entry.
    */
   #search(): boolean {
-    this.#openHole()
+    const before = this.#openHole()
     const { firstIndex, last } = this.#state
     for (let at = this.#position + 1; at + entryHeaderBytes <= this.#end; at += 1) {
       if (!this.#mayBeHeader(at)) continue
@@ -186,7 +187,7 @@ class SegmentScan {
       if (header === undefined || header.type === indexBlockType) continue
       if (this.#follows(header)) {
         // No entry was lost if the damage was confined to the bytes between two entries.
-        if (this.#hole!.before.index === this.#at.index) this.#hole = undefined
+        if (before.index === this.#at.index) this.#hole = undefined
         this.#position = at
         return true
       }

@@ -8,6 +8,7 @@
 import type { Actor, ActorContext, ActorRef } from '@quorate/actors'
 import { QuorateError } from '@quorate/protocol'
 import { asError, FailurePause } from '../../observe/background-work.ts'
+import { required } from '../../observe/invariants.ts'
 import type { IoGate } from '../../scheduling/io-gate.ts'
 import { type Disk, DiskError, ofDisk } from '../disk/disk.ts'
 import type { OpenFiles } from '../disk/open-files.ts'
@@ -339,11 +340,13 @@ export class SegmentActor implements Actor<SegmentMessage> {
    * manifest change, because start-up does not read the entries in segments.
    */
   #settleConfigurations(outcomes: readonly MoveOutcome[], then: () => void): void {
-    const changes = outcomes.filter((each) => each.configuration !== undefined && !isStale(each))
+    const changes = outcomes
+      .filter((each) => !isStale(each))
+      .flatMap(({ log, configuration }) => (configuration ? [{ log, configuration }] : []))
     let open = changes.length
     if (open === 0) then()
     for (const { log, configuration } of changes) {
-      this.#options.settleConfiguration(log, configuration!, () => {
+      this.#options.settleConfiguration(log, configuration, () => {
         this.#continue(() => {
           open -= 1
           if (open === 0) then()
@@ -381,7 +384,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
       }
       new SegmentRewrite(task, old, this.#moveOptions, (error, rewritten) => {
         if (error !== undefined || rewritten === undefined) {
-          failed(error!, rewritten)
+          failed(required(error, 'a rewrite without a result has failed'), rewritten)
           return
         }
         this.#options.manifest.reply({
@@ -435,7 +438,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
       segment.index.extend(run)
       if (isNew) log.segmentList.push(segment)
     }
-    log.settle(moved.at(-1)!.state.last)
+    log.settle(required(moved.at(-1), 'only a move that wrote a segment is settled').state.last)
     this.metrics.segmentEntries += entries
     this.metrics.segmentBytes += bytes
   }

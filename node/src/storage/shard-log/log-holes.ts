@@ -4,6 +4,7 @@
 // shard-log.ts owns it, and reads, segment moves and the replication host query it.
 
 import type { LogPoint } from '@quorate/raft'
+import { invariant } from '../../observe/invariants.ts'
 import { folderOf } from '../disk/disk.ts'
 import { checkpointPath } from '../folder/layout.ts'
 import type { LogHole } from '../log/damage.ts'
@@ -90,8 +91,9 @@ export class LogHoles {
 
   /** Merges holes of one segment into one, which also covers the entries between them. */
   joinInSegment(holes: readonly LogHole[]): LogHole {
-    const first = holes[0]!
-    const { lastIndex, term, last, to } = holes.at(-1)!
+    const [first, final] = [holes[0], holes.at(-1)]
+    invariant(first !== undefined && final !== undefined, 'there is a hole to merge')
+    const { lastIndex, term, last, to } = final
     const joined = { ...first, lastIndex, term, last, to }
     this.#segments = [...this.#segments.filter((each) => !holes.includes(each)), joined].sort(
       (one, other) => one.firstIndex - other.firstIndex,
@@ -141,14 +143,14 @@ export class LogHoles {
    * Marks an entry as missing, after it was evicted from memory and its WAL copy proved unreadable.
    */
   addInWal(index: number, loss: Loss): void {
-    const record = this.#log.tail.get(index)!
+    const record = this.#log.tail.at(index)
     record.entry = missingEntry(index, record.term, loss, record.chain)
     this.changed()
   }
 
   /** Removes an entry's placeholder, because its bytes in the WAL turned out to be readable. */
   removeInWal(index: number): void {
-    this.#log.tail.get(index)!.entry = undefined
+    this.#log.tail.at(index).entry = undefined
     this.changed()
   }
 
@@ -161,7 +163,7 @@ export class LogHoles {
       if (where !== 'wal') continue
       const entries: LogEntry[] = []
       for (let index = firstIndex; index <= lastIndex; index += 1) {
-        entries.push(this.#log.tail.get(index)!.entry!)
+        entries.push(this.#log.tail.entryAt(index))
       }
       runs.push(...splitMissing(entries))
     }
@@ -180,18 +182,17 @@ export class LogHoles {
   #inWal(): LogHole[] {
     const { tail } = this.#log
     const holes: LogHole[] = []
-    let run: MissingEntry[] = []
+    let run: { readonly first: MissingEntry; end: MissingEntry } | undefined
     for (let index = tail.firstIndex; index <= tail.lastIndex; index += 1) {
-      const entry = tail.get(index)!.entry
+      const { entry } = tail.at(index)
       const missing = entry !== undefined && isMissing(entry) ? entry : undefined
-      const last = run.at(-1)
-      if (last !== undefined && (missing === undefined || !belongs(last, missing))) {
-        holes.push(this.#holeOf(run))
-        run = []
+      if (run !== undefined && missing !== undefined && belongs(run.end, missing)) run.end = missing
+      else {
+        if (run !== undefined) holes.push(this.#holeOf(run.first, run.end))
+        run = missing && { first: missing, end: missing }
       }
-      if (missing !== undefined) run.push(missing)
     }
-    if (run.length > 0) holes.push(this.#holeOf(run))
+    if (run !== undefined) holes.push(this.#holeOf(run.first, run.end))
     return holes
   }
 
@@ -204,10 +205,9 @@ export class LogHoles {
     return isChainKnown(end) ? end : (this.#log.tail.get(end.index + 1) ?? end)
   }
 
-  #holeOf(run: readonly MissingEntry[]): LogHole {
-    const first = run[0]!
-    const { term, loss } = run.at(-1)!
-    const last = this.#knownFrom(run.at(-1)!)
+  #holeOf(first: MissingEntry, end: MissingEntry): LogHole {
+    const { term, loss } = end
+    const last = this.#knownFrom(end)
     const before = this.#log.markBefore(first.index)
     const isBeforeKnown = before.index === 0 || isChainKnown(before)
     return {

@@ -4,6 +4,7 @@
 // it may return fewer than were requested.
 import { allocate, QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
+import { invariant, required } from '../../observe/invariants.ts'
 import type { IoGate } from '../../scheduling/io-gate.ts'
 import { type DiskFile, ofDisk } from '../disk/disk.ts'
 import type { OpenFiles } from '../disk/open-files.ts'
@@ -15,6 +16,7 @@ import type { LogEntry } from '../log/log-entry.ts'
 import type { ReadDone, ReadFrom, ReadLimit, TimedOffset, TimeRange } from '../log/log-view.ts'
 import type { Segment } from '../log-files/segment.ts'
 import { type IndexRow, indexBlockType } from '../log-files/segment-format.ts'
+import type { WalFile } from '../log-files/wal-file.ts'
 import {
   beginOf,
   damageAt,
@@ -61,11 +63,8 @@ export class LogReader {
   }
 
   read(log: ShardLogState, from: ReadFrom, limit: ReadLimit, done: ReadDone): void {
-    if (log.dropped) {
-      done(new QuorateError('QUORATE_CLOSED', `replica ${log.replicaId} is dropped`), log.start, [])
-      return
-    }
-    if ('offset' in from) this.#readFrom(log, from, limit, notInside(log, from.offset, done))
+    if (log.dropped) done(closed(log), log.start, [])
+    else if ('offset' in from) this.#readFrom(log, from, limit, notInside(log, from.offset, done))
     else this.#readFrom(log, from, limit, done)
   }
 
@@ -86,11 +85,11 @@ export class LogReader {
       return
     }
     const hole = index === undefined ? undefined : log.damaged.at(index)
+    const record = index === undefined ? undefined : log.tail.get(index)
     if (hole !== undefined) done(holeError(hole), log.base, [])
     else if (index !== undefined && index >= log.cachedFrom) readMemory(log, index, limit, done)
-    else if (index !== undefined && log.tail.get(index)?.file !== undefined) {
-      this.#readWal(log, log.tail.get(index)!, limit, done)
-    } else this.#readSegment(log, from, limit, done)
+    else if (record?.file !== undefined) this.#readWal(log, record, record.file, limit, done)
+    else this.#readSegment(log, from, limit, done)
   }
 
   /**
@@ -106,14 +105,15 @@ export class LogReader {
   }
 
   /**
-   * Rereads the entries of a hole whose file position is known. `done` receives the entries, or no
+   * Rereads the entries of a hole, for which `isPlaceKnown` must be true. `done` receives the entries, or no
    * argument if they are still damaged.
    */
   reread(log: ShardLogState, hole: LogHole, done: (entries?: readonly LogEntry[]) => void): void {
     const { file: path, before, firstIndex, lastIndex, to: end } = hole
+    invariant(before !== undefined, 'a hole that is reread follows a known entry')
     const limit = { index: lastIndex, bytes: Number.POSITIVE_INFINITY }
     const from = beginOf(hole)
-    const scan: Scan = { path, from, end, previous: before!, wanted: () => true, limit }
+    const scan: Scan = { path, from, end, previous: before, wanted: () => true, limit }
     const read = (file: DiskFile, release: () => void): void =>
       this.#scanFile(file, scan, (damage, _previous, entries) => {
         release()
@@ -126,7 +126,7 @@ export class LogReader {
       })
       return
     }
-    const file = log.tail.get(firstIndex)!.file!
+    const file = required(log.tail.at(firstIndex).file, 'a hole that is reread is in a WAL file')
     file.readers += 1
     const ended = this.#pending.begin()
     read(file.file, () => {
@@ -150,7 +150,7 @@ export class LogReader {
     }
     let index = log.tail.indexAtTime(timeMs)
     for (; index !== undefined && index <= Math.min(limitIndex, log.lastIndex); index += 1) {
-      const record = log.tail.get(index)!
+      const record = log.tail.at(index)
       const before = log.markBefore(index).endOffset
       if (record.endOffset > before) {
         done(undefined, { offset: before, appendTimeMs: record.appendTimeMs })
@@ -169,7 +169,8 @@ export class LogReader {
   ): void {
     const row = segment.rowOfTime(timeMs)
     if (row === undefined) {
-      done(holeError(log.damaged.at(segment.firstIndex)!), undefined)
+      const hole = required(log.damaged.at(segment.firstIndex), 'a segment without rows is a hole')
+      done(holeError(hole), undefined)
       return
     }
     const scan = scanOf(segment, row, { index: limitIndex, bytes: 1 }, (entry) => {
@@ -187,8 +188,13 @@ export class LogReader {
     })
   }
 
-  #readWal(log: ShardLogState, first: TailRecord, limit: ReadLimit, done: ReadDone): void {
-    const file = first.file!
+  #readWal(
+    log: ShardLogState,
+    first: TailRecord,
+    file: WalFile,
+    limit: ReadLimit,
+    done: ReadDone,
+  ): void {
     const ranges = spanFrom(log, first, limit)
     const lastAdjacent = ranges.findIndex(({ to }, at) => ranges[at + 1]?.from !== to)
     file.readers += 1
@@ -196,7 +202,7 @@ export class LogReader {
     const scan: Scan = {
       path: file.path,
       from: first.position,
-      end: ranges[lastAdjacent]!.to,
+      end: required(ranges[lastAdjacent], 'the last range has no adjacent successor').to,
       previous: log.markBefore(first.index),
       wanted: () => true,
       limit: { index: first.index + lastAdjacent, bytes: limit.bytes },
@@ -233,7 +239,7 @@ export class LogReader {
     // Stop at the next known hole, so that the entries before it can still be returned.
     const next = log.damaged.after((row?.index ?? segment.firstIndex) - 1)
     if (row === undefined || (next !== undefined && next.firstIndex <= row.index)) {
-      done(holeError(next!), log.base, [])
+      done(holeError(required(next, 'a segment without rows is a hole')), log.base, [])
       return
     }
     const wanted =
@@ -401,7 +407,7 @@ function readMemory(log: ShardLogState, index: number, limit: ReadLimit, done: R
   let bytes = 0
   const last = Math.min(limit.index, log.lastIndex)
   for (let each = index; each <= last; each += 1) {
-    const entry = log.tail.get(each)!.entry!
+    const entry = log.tail.entryAt(each)
     if (entry.missing === true) break
     bytes += entry.sizeBytes
     if (entries.length > 0 && bytes > limit.bytes) break
@@ -478,15 +484,17 @@ const spanBytesMax = 256 * 1024
  * replica might never catch up with the leader's writes.
  */
 function spanFrom(log: ShardLogState, first: TailRecord, limit: ReadLimit): EntryRange[] {
-  const ranges = [{ from: first.position, to: first.position + first.sizeBytes }]
+  let end = first.position + first.sizeBytes
+  const ranges = [{ from: first.position, to: end }]
   let bytes = first.sizeBytes
   for (let index = first.index + 1; index <= Math.min(limit.index, log.lastIndex); index += 1) {
-    const { file, position, sizeBytes, isMissing } = log.tail.get(index)!
+    const { file, position, sizeBytes, isMissing } = log.tail.at(index)
     const to = position + sizeBytes
     bytes += sizeBytes
-    if (file !== first.file || position < ranges.at(-1)!.to || isMissing) break
+    if (file !== first.file || position < end || isMissing) break
     if (bytes > limit.bytes || to - first.position > Math.max(bytes, spanBytesMax)) break
     ranges.push({ from: position, to })
+    end = to
   }
   return ranges
 }
@@ -499,12 +507,13 @@ function readSpan(
   previous: LogPoint,
   done: (entries: readonly LogEntry[]) => void,
 ): void {
-  const { from } = ranges[0]!
+  const [first, last] = [ranges[0], ranges.at(-1)]
+  invariant(first !== undefined && last !== undefined, 'a span has an entry')
   gate.run((release) => {
-    const span = new Uint8Array(ranges.at(-1)!.to - from)
-    file.read(span, from, (error) => {
+    const span = new Uint8Array(last.to - first.from)
+    file.read(span, first.from, (error) => {
       release()
-      done(error === undefined ? intactIn(span, ranges, previous) : [])
+      done(error === undefined ? intactIn(span, first.from, ranges, previous) : [])
     })
   })
 }
@@ -513,9 +522,13 @@ function readSpan(
  * Verifies the entries in `span`, and returns those before the first damaged one. They are copied,
  * so that the bytes between them are not kept in memory.
  */
-function intactIn(span: Uint8Array, ranges: readonly EntryRange[], previous: LogPoint): LogEntry[] {
+function intactIn(
+  span: Uint8Array,
+  start: number,
+  ranges: readonly EntryRange[],
+  previous: LogPoint,
+): LogEntry[] {
   const entries: LogEntry[] = []
-  const start = ranges[0]!.from
   for (const { from, to } of ranges) {
     const scanner = new EntryScanner(from)
     scanner.feed(span.slice(from - start, to - start))

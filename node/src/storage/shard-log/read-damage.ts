@@ -4,6 +4,7 @@
 
 import { QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
+import { inBounds, invariant, required } from '../../observe/invariants.ts'
 import type { DiskError } from '../disk/disk.ts'
 import { nextChain, sameChain } from '../log/chain.ts'
 import { type LogHole, segmentHole } from '../log/damage.ts'
@@ -81,7 +82,9 @@ export function foundInSegment(log: ShardLogState, segment: Segment, damage: Rea
       // Add an index row for the next entry, so that reads can resume there. Its offset and time
       // are only lower bounds.
       const offsetBefore =
-        entry.nextOffset >= 0 ? entry.nextOffset : segment.rowOfIndex(index)!.offsetBefore
+        entry.nextOffset >= 0
+          ? entry.nextOffset
+          : required(segment.rowOfIndex(index), 'a scan has begun at a row').offsetBefore
       segment.index.patch({
         index: index + 1,
         position: to,
@@ -112,7 +115,7 @@ export function foundInWal(log: ShardLogState, { before }: ReadDamage): void {
   const { file, position, sizeBytes } = record
   const to = position + sizeBytes
   log.damaged.addInWal(index, { evidence: 'synced', fileNumber: file.number, from: position, to })
-  log.owner.holeFound(log, log.damaged.at(index)!)
+  log.owner.holeFound(log, required(log.damaged.at(index), 'a missing entry is in a hole'))
 }
 
 /** Returns the file position of a hole's first entry. */
@@ -130,7 +133,7 @@ export function isPlaceKnown(log: ShardLogState, hole: LogHole): boolean {
   const { where, before, file, from, to, firstIndex, lastIndex } = hole
   if (before === undefined || where === 'checkpoint') return false
   if (where === 'segment') return true
-  const record = log.tail.get(firstIndex)!
+  const record = log.tail.at(firstIndex)
   const isThere = record.file?.path === file && record.position === from
   return isThere && record.sizeBytes === to - from && lastIndex === firstIndex
 }
@@ -145,15 +148,17 @@ export function readableAgain(
     log.damaged.removeInWal(hole.firstIndex)
     return
   }
-  const segment = log.segmentList.find(({ path }) => path === hole.file)!
-  const { index, appendTimeMs } = entries[0]!
+  const segment = log.segmentList.find(({ path }) => path === hole.file)
+  invariant(segment !== undefined, 'a hole is dropped together with its segment')
+  const previous = required(hole.before, 'a hole that is reread follows a known entry')
+  const { index, appendTimeMs } = required(entries[0], 'a hole has at least one entry')
   const offsetBefore =
     entries.find(({ nextOffset }) => nextOffset >= 0)?.baseOffset ??
     segment.rowAfter(hole.lastIndex)?.offsetBefore ??
     segment.last.endOffset
   // Add an index row at the start of the former hole, because a scan from an earlier row may not be able to reach it.
   const position = beginOf(hole)
-  segment.index.patch({ index, position, appendTimeMs, previous: hole.before!, offsetBefore })
+  segment.index.patch({ index, position, appendTimeMs, previous, offsetBefore })
   log.damaged.removeInSegment(hole)
 }
 
@@ -166,7 +171,7 @@ export function notInside(log: ShardLogState, offset: number, done: ReadDone): R
     const first = entries.find(({ nextOffset }) => nextOffset >= 0)
     const hole =
       first !== undefined && first.baseOffset > offset
-        ? log.damaged.at(entries[0]!.index - 1)
+        ? log.damaged.at(inBounds(entries[0]).index - 1)
         : undefined
     if (hole === undefined) done(error, previous, entries)
     else done(holeError(hole), previous, [])

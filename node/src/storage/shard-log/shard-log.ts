@@ -5,6 +5,7 @@
 
 import type { QuorateError } from '@quorate/protocol'
 import type { Configuration, LogPoint } from '@quorate/raft'
+import { inBounds, required } from '../../observe/invariants.ts'
 import type { LogHole } from '../log/damage.ts'
 import { type LogEntry, type ShardId, type ShardKey, shardKey } from '../log/log-entry.ts'
 import type {
@@ -183,7 +184,7 @@ export class ShardLogState implements ShardLog {
     }
     const entries: LogEntry[] = []
     for (let each = index; each <= this.lastIndex; each += 1) {
-      entries.push(this.tail.get(each)!.entry!)
+      entries.push(this.tail.entryAt(each))
     }
     return entries
   }
@@ -241,7 +242,7 @@ export class ShardLogState implements ShardLog {
       if (entry.index < this.#cachedFrom) record.entry = undefined
       else if (isMissing) bytes += memoryOf(entry)
     }
-    this.tail.carryOffsets(entries[0]!.index)
+    this.tail.carryOffsets(required(entries[0], 'a repair has at least one entry').index)
     this.damaged.changed()
     this.cachedBytes += bytes
     return bytes
@@ -308,7 +309,7 @@ export class ShardLogState implements ShardLog {
   /** Records that the WAL has synced these entries, ignoring those truncated in the meantime. */
   markDurable(entries: readonly LogEntry[]): void {
     for (let position = entries.length - 1; position >= 0; position -= 1) {
-      const entry = entries[position]!
+      const entry = inBounds(entries[position])
       if (entry.index <= this.durableIndex) return
       if (this.recordOf(entry) === undefined) continue
       this.durableIndex = entry.index
@@ -343,7 +344,7 @@ export class ShardLogState implements ShardLog {
    */
   settle(mark: LogMark): void {
     for (let index = this.#settled.index + 1; index <= mark.index; index += 1) {
-      const record = this.tail.get(index)!
+      const record = this.tail.at(index)
       record.place(undefined, 0)
       this.#tailBytes -= record.sizeBytes
     }
@@ -356,9 +357,9 @@ export class ShardLogState implements ShardLog {
   evictOldest(): number {
     const index = this.#cachedFrom
     if (index > this.durableIndex || index > this.commitIndex) return 0
-    const record = this.tail.get(index)!
+    const record = this.tail.at(index)
     if (record.isMissing) return 0
-    const entry = record.entry!
+    const entry = this.tail.entryAt(index)
     this.#keepConfiguration(entry)
     record.entry = undefined
     this.#cachedFrom += 1
@@ -401,7 +402,7 @@ export class ShardLogState implements ShardLog {
   discard(): void {
     this.dropped = true
     for (let index = this.tail.firstIndex; index <= this.lastIndex; index += 1) {
-      this.tail.get(index)!.place(undefined, 0)
+      this.tail.at(index).place(undefined, 0)
     }
     this.tail.clear()
     this.cachedBytes = 0

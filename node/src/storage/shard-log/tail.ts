@@ -2,6 +2,7 @@
 // position in the WAL and, while it is cached, the entry itself. Invariant: there are no gaps from
 // `firstIndex` to `lastIndex`, and `before` describes the entry just before `firstIndex`.
 import type { Chain } from '@quorate/raft'
+import { required } from '../../observe/invariants.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 import type { LogMark } from '../log/log-view.ts'
 import type { WalFile } from '../log-files/wal-file.ts'
@@ -104,6 +105,16 @@ export class Tail {
     return position < 0 ? undefined : this.#records[this.#removed + position]
   }
 
+  /** Works like `get` for an index that must lie between `firstIndex` and `lastIndex`. */
+  at(index: number): TailRecord {
+    return required(this.get(index), 'the index lies within the tail of the log')
+  }
+
+  /** Returns the entry at `index`, or its placeholder. It must not have been evicted. */
+  entryAt(index: number): LogEntry {
+    return required(this.at(index).entry, 'the entry is still in memory')
+  }
+
   append(entry: LogEntry): TailRecord {
     const { last } = this
     if (entry.index !== last.index + 1) throw new Error(`entry ${entry.index} after ${last.index}`)
@@ -122,7 +133,7 @@ export class Tail {
   carryOffsets(from: number): void {
     let before = this.get(from - 1) ?? this.before
     for (let index = Math.max(from, this.firstIndex); index <= this.lastIndex; index += 1) {
-      const record = this.get(index)!
+      const record = this.at(index)
       const { entry } = record
       const endOffset =
         entry !== undefined && entry.nextOffset >= 0 ? entry.nextOffset : before.endOffset
@@ -141,9 +152,7 @@ export class Tail {
   }
 
   removeFirst(): void {
-    const record = this.#records[this.#removed]
-    if (record === undefined) throw new Error('no record to remove')
-    this.before = markOf(record)
+    this.before = markOf(this.at(this.firstIndex))
     this.#removed += 1
     if (this.#removed >= compactFrom && this.#removed * 2 >= this.#records.length) {
       this.#records = this.#records.slice(this.#removed)
@@ -153,23 +162,21 @@ export class Tail {
 
   /** Returns the index of the entry that contains `offset`, or undefined if the tail ends before that offset. */
   indexOfOffset(offset: number): number | undefined {
-    let low = this.firstIndex
-    let high = this.lastIndex + 1
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2)
-      if (this.get(middle)!.endOffset > offset) high = middle
-      else low = middle + 1
-    }
-    return low > this.lastIndex ? undefined : low
+    return this.#firstThat(({ endOffset }) => endOffset > offset)
   }
 
   /** Returns the index of the first entry that was appended at or after `timeMs`, if there is one. */
   indexAtTime(timeMs: number): number | undefined {
+    return this.#firstThat(({ appendTimeMs }) => appendTimeMs >= timeMs)
+  }
+
+  /** A binary search. `holds` must also be true for all records after the first for which it is. */
+  #firstThat(holds: (record: TailRecord) => boolean): number | undefined {
     let low = this.firstIndex
     let high = this.lastIndex + 1
     while (low < high) {
       const middle = Math.floor((low + high) / 2)
-      if (this.get(middle)!.appendTimeMs >= timeMs) high = middle
+      if (holds(this.at(middle))) high = middle
       else low = middle + 1
     }
     return low > this.lastIndex ? undefined : low

@@ -56,15 +56,15 @@ function inTail(log: ShardLogState, { fromIndex, fromOffset, timestampMs }: Span
   let firstIndex = Math.max(fromIndex, atOffset, log.settled.index + 1)
   let passedMs = noTimestamp
   for (; firstIndex <= lastIndex; firstIndex += 1) {
-    const highestMs = tail.get(firstIndex)!.maxTimestampMs ?? unknownTimestamp
+    const highestMs = tail.at(firstIndex).maxTimestampMs ?? unknownTimestamp
     if (highestMs >= timestampMs) break
     passedMs = Math.max(passedMs, highestMs)
   }
   if (firstIndex > lastIndex) return { span: undefined, passedMs }
-  const { maxTimestampMs } = tail.get(firstIndex)!
+  const { maxTimestampMs } = tail.at(firstIndex)
   let [nextIndex, bytes] = [firstIndex, 0]
   for (; nextIndex <= lastIndex && bytes < tailSpanBytes; nextIndex += 1) {
-    const record = tail.get(nextIndex)!
+    const record = tail.at(nextIndex)
     if (record.maxTimestampMs !== maxTimestampMs) break
     bytes += record.sizeBytes
   }

@@ -3,6 +3,7 @@
 // To keep allocation low, headers are written into a reused slab, and large payloads are passed by
 // reference. wal-format.ts has the layout.
 
+import { inBounds, required } from '../../observe/invariants.ts'
 import { Gatherer } from '../disk/gather.ts'
 import { emptyChain } from '../log/chain.ts'
 import { entryHeaderBytes, writeEntryHeader } from '../log/entry-format.ts'
@@ -119,12 +120,7 @@ export class WalBatch {
       this.#addMissing(work, first, placed)
       return
     }
-    let from = 0
-    for (let to = 1; to <= entries.length; to += 1) {
-      if (to < entries.length && entries[to]!.term === entries[from]!.term) continue
-      this.#addRun(work, from, to, placed)
-      from = to
-    }
+    for (let from = 0; from < entries.length; ) from = this.#addRun(work, from, placed)
   }
 
   #addMark(work: WalWork, kind: RecordKind, index: number): void {
@@ -136,28 +132,31 @@ export class WalBatch {
     this.records.push({ ...record, index, term, chain, endOffset, appendTimeMs })
   }
 
+  /** Adds the entries from `from` on that have the same term, and returns the position after them. */
   #addRun(
     work: WalWork,
     from: number,
-    to: number,
     placed: (entry: LogEntry, position: number) => void,
-  ): void {
+  ): number {
     const start = this.payloadBytes
-    for (let each = from; each < to; each += 1) {
-      const entry = work.entries[each]!
+    const first = inBounds(work.entries[from])
+    let { chain } = first
+    let to = from
+    for (; to < work.entries.length; to += 1) {
+      const entry = inBounds(work.entries[to])
+      if (entry.term !== first.term) break
       placed(entry, this.payloadBytes)
       writeEntryHeader(this.#payload.reserve(entryHeaderBytes), entry)
       for (const piece of entry.payload.pieces) this.#payload.add(piece)
       this.payloadBytes += entry.sizeBytes
+      chain = entry.chain
     }
-    const first = work.entries[from]!
-    const { chain } = work.entries[to - 1]!
     const last = this.records.at(-1)
     if (last !== undefined && continues(work, first, last)) {
       const count = last.count + to - from
       const byteLength = last.byteLength + this.payloadBytes - start
       this.records[this.records.length - 1] = { ...last, count, byteLength, chain }
-      return
+      return to
     }
     this.records.push({
       kind: RecordKind.append,
@@ -175,6 +174,7 @@ export class WalBatch {
       endOffset: 0,
       appendTimeMs: 0,
     })
+    return to
   }
 
   #addMissing(
@@ -192,7 +192,7 @@ export class WalBatch {
       count: work.entries.length,
       position: loss.from,
       byteLength: loss.to - loss.from,
-      chain: work.entries.at(-1)!.chain,
+      chain: required(work.entries.at(-1), 'a lost range has an entry').chain,
       lostFile: loss.fileNumber,
     })
   }

@@ -5,6 +5,7 @@
 // needing its file once it is in a segment that both manifests name, or was truncated, dropped or
 // copied forward. At start-up, recovery/open.ts prepares the first file to write to.
 import type { ActorRef } from '@quorate/actors'
+import { required } from '../../observe/invariants.ts'
 import { type Disk, type DiskError, type DiskFile, mayRetryCreation } from '../disk/disk.ts'
 import type { Remover } from '../disk/remover.ts'
 import { create } from '../disk/replace-file.ts'
@@ -73,11 +74,11 @@ export class WalPool {
   }
 
   get current(): WalFile {
-    return this.#used.at(-1)!
+    return required(this.#used.at(-1), 'the current WAL file is never released')
   }
 
   get oldest(): WalFile {
-    return this.#used[0]!
+    return required(this.#used[0], 'the current WAL file is never released')
   }
 
   /** The number of files in use, including the current one. */
@@ -158,7 +159,7 @@ export class WalPool {
     this.#removeSurplus()
     const given: WalFile[] = []
     while (this.#used.length > 1 && this.oldest.liveEntries === 0 && this.oldest.readers === 0) {
-      given.push(this.#used.shift()!)
+      given.push(...this.#used.splice(0, 1))
     }
     if (given.length === 0) return
     const numbers = new Set(given.map((file) => file.number))

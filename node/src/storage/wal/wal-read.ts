@@ -2,6 +2,7 @@
 // lists is returned either verified or as a missing entry. A damaged payload does not affect its
 // neighbours, because an intact header that continues the chain still identifies its entry.
 
+import { inBounds } from '../../observe/invariants.ts'
 import { readBytesSync } from '../disk/read-bytes.ts'
 import { nextChain, sameChain } from '../log/chain.ts'
 import type { HoleEvidence } from '../log/damage.ts'
@@ -28,7 +29,9 @@ export interface KnownBatch {
 export function readBatchSync(batch: KnownBatch, evidence: HoleEvidence): WalRecord[] {
   const first = readOnce(batch, evidence)
   if (isWhole(first)) return first
-  return readOnce(batch, evidence).map((second, at) => (isWhole([second]) ? second : first[at]!))
+  return readOnce(batch, evidence).map((second, at) =>
+    isWhole([second]) ? second : inBounds(first[at]),
+  )
 }
 
 /** Returns whether none of the entries is missing. */
@@ -119,7 +122,7 @@ class RunReader {
     }
     const last = this.#entries.at(-1)
     if (this.#entries.length < record.count) this.#restIsLost(scanner.position)
-    else if (!sameChain(last!.chain, record.chain)) return this.#allIsLost()
+    else if (last !== undefined && !sameChain(last.chain, record.chain)) return this.#allIsLost()
     const fileNumber = this.#fileNumber
     return { record, fileNumber, entries: this.#entries, positions: this.#positions }
   }
@@ -155,7 +158,7 @@ class RunReader {
   #lossOf(from: number, to: number): Loss {
     const loss = { evidence: this.#evidence, fileNumber: this.#fileNumber, from, to }
     for (let each = this.#entries.length - 1; each >= 0; each -= 1) {
-      const { index, term, chain, missing } = this.#entries[each]!
+      const { index, term, chain, missing } = inBounds(this.#entries[each])
       if (missing !== true) break
       this.#entries[each] = missingEntry(index, term, loss, chain)
     }

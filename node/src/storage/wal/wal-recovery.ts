@@ -111,7 +111,7 @@ function tornTails(files: readonly ScannedFile[], last: LastBatch | undefined): 
   const events: StorageEvent[] = []
   for (const { number, path, tornAt, sizeBytes } of files) {
     if (tornAt === undefined || number < lastNumber) continue
-    if (number === lastNumber && tornAt < last!.batch.position) continue
+    if (last?.file.number === number && tornAt < last.batch.position) continue
     events.push({
       event: 'wal.tail-dropped',
       file: path,

@@ -4,6 +4,8 @@
 // hash, the replica has lost nothing. If indexes are missing but the entries on both sides have the
 // same term, the missing ones had that term too, and become a hole that can be repaired. If no
 // later entry continues the log, the replica may be missing its last entries (its tail is unknown).
+
+import { required } from '../../observe/invariants.ts'
 import { sameChain } from '../log/chain.ts'
 import { verifyChain } from '../log/entry-format.ts'
 import type { LogEntry } from '../log/log-entry.ts'
@@ -138,7 +140,7 @@ export class ReplicaReplay {
         unknown ??= fault
         break
       }
-      const found = this.#entries.get(index)!
+      const found = this.#at(index)
       live.push(found)
       previous = found.entry
     }
@@ -149,6 +151,10 @@ export class ReplicaReplay {
     if (lost !== undefined) unknown ??= `${lost.path}: ${lost.detail}`
     const cut = unknown !== undefined || index <= this.#last
     return { entries: live, reset: this.#reset, unknown, cut }
+  }
+
+  #at(index: number): ReplayedEntry {
+    return required(this.#entries.get(index), 'a gap is filled before its entries are used')
   }
 
   /**
@@ -184,7 +190,7 @@ export class ReplicaReplay {
    * too.
    */
   #checkChain(index: number, previous: LogMark | LogEntry): string | undefined {
-    const { entry, place } = this.#entries.get(index)!
+    const { entry, place } = this.#at(index)
     if (isMissing(entry)) return undefined
     if ('payload' in previous && isMissing(previous) && !isChainKnown(previous)) {
       const { loss } = previous
@@ -206,7 +212,8 @@ export class ReplicaReplay {
       const known = this.#entries.get(entry.index)?.entry
       // A placeholder must never replace a readable entry.
       if (isMissing(entry) && known !== undefined && !isMissing(known)) continue
-      const place = { fileNumber, position: positions[number]! }
+      const position = required(positions[number], 'each entry of a record has a position')
+      const place = { fileNumber, position }
       const chained =
         isMissing(entry) && !isChainKnown(entry) && known !== undefined && isChainKnown(known)
           ? missingEntry(entry.index, entry.term, entry.loss, known.chain)
@@ -221,7 +228,7 @@ export class ReplicaReplay {
    * WAL batches that were lost before them have not invalidated that log.
    */
   #join(record: DirectoryRecord, entries: readonly LogEntry[], { path, detail }: LostPlace): void {
-    const first = entries[0]!
+    const first = required(entries[0], 'the WAL writes no append record without entries')
     const before = record.index - 1
     if (before < this.#settled.index) {
       const same = entries.find(({ index }) => index === this.#settled.index)

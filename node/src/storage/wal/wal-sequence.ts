@@ -7,6 +7,7 @@
 // may have interrupted its write. In earlier batches they are marked `synced`. An incomplete
 // directory at the end is a torn write, and is dropped.
 
+import { required } from '../../observe/invariants.ts'
 import { replicaName } from '../folder/layout.ts'
 import { sameChain } from '../log/chain.ts'
 import {
@@ -101,7 +102,7 @@ function countingBatches(files: readonly ScannedFile[]): {
   for (const file of files) {
     const first = file.batches[0]?.directory.batchNumber
     if (first === undefined) continue
-    while (lastNumber(counting) >= first) replaced.push(counting.pop()!)
+    while (lastNumber(counting) >= first) replaced.push(...counting.splice(-1))
     for (const batch of file.batches) {
       if (batch.directory.batchNumber > lastNumber(counting)) counting.push({ file, batch })
     }
@@ -198,7 +199,7 @@ function batchFromCopy(file: FoundFile, previous: PreviousBatch, next: Counting)
     evidence: 'synced',
     fileNumber: file.number,
     from: position,
-    to: position + sizes[0]! + payloadBytes,
+    to: position + required(sizes[0], 'at least one size is tried') + payloadBytes,
   } as const
   if (isScanned(file)) {
     for (const directoryBytes of sizes) {
@@ -258,7 +259,7 @@ function lostAtTheEnd(files: readonly FoundFile[], last: LastBatch | undefined):
   return places
 }
 
-/** Returns true if the last batch is a seal, which proves that everything before it was synced. */
-export function isSealed(last: LastBatch | undefined): boolean {
-  return last === undefined || last.batch.directory.kind === BatchKind.seal
+/** Returns the last batch unless it is a seal, which proves that everything before it was synced. */
+export function unlessSealed(last: LastBatch | undefined): LastBatch | undefined {
+  return last?.batch.directory.kind === BatchKind.seal ? undefined : last
 }

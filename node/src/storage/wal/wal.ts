@@ -6,6 +6,7 @@
 
 import type { Actor, ActorContext } from '@quorate/actors'
 import { Histogram } from '../../observe/histogram.ts'
+import { required } from '../../observe/invariants.ts'
 import { RecentTimes } from '../../observe/recent-times.ts'
 import type { DiskError } from '../disk/disk.ts'
 import type { LogEntry } from '../log/log-entry.ts'
@@ -231,7 +232,7 @@ export class WalActor implements Actor<WalMessage> {
     let each = 0
     for (const { log, entries, copied } of works) {
       for (const entry of entries) {
-        const position = base + positions[each]!
+        const position = base + required(positions[each], 'the batch has placed each entry')
         each += 1
         const record = log.recordOf(entry)
         if (record === undefined) continue
