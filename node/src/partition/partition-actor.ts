@@ -74,7 +74,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   get rule(): ReturnType<MaintenanceOptions['rule']> {
     const { shared, shard } = this.#options
-    const machine = this.#shell.machine!
+    const machine = this.#shell.recoveredMachine
     const topic = unlessOutdated(this.#options.topic(), machine)
     const { retentionMs, retentionBytes } = retentionOf(topic?.config)
     // Held batches and survivors do not count towards the size limit here. Held batches are never deleted, and
@@ -289,7 +289,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   }
 
   transfer(to: ReplicaId): void {
-    this.#transfer(required(this.#shell.host, 'the log is recovered before a transfer'), to)
+    this.#transfer(this.#shell.recoveredHost, to)
   }
 
   changed(now: ReplicasNow, done: () => void): void {
@@ -334,9 +334,9 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   roleChanged(role: Role, term: number, leader: ReplicaId): void {
     if (role === 'leader' && this.#leader === undefined) {
       this.#leaderSinceMs = this.#context.clock.monotonicMs()
-      const { host, machine } = this.#shell
-      this.#leader = this.#createLeader(host!, machine!)
-      this.#shell.event('raft.leader-elected', { term, replica: host!.replicaId })
+      const host = this.#shell.recoveredHost
+      this.#leader = this.#createLeader(host, this.#shell.recoveredMachine)
+      this.#shell.event('raft.leader-elected', { term, replica: host.replicaId })
     } else if (role !== 'leader') this.#close()
     this.#context.inspect('role', { role, term, leader })
     this.#tellLeader(term, this.#options.nodes.nodeOf(leader))
@@ -420,7 +420,9 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     const node = this.#shell.host?.leaderNode
     if (node === undefined || node === this.#options.node) return undefined
     const address = this.#options.addressOf(node)
-    return address === undefined ? undefined : { node, address, term: this.#shell.host!.term }
+    return address === undefined
+      ? undefined
+      : { node, address, term: this.#shell.recoveredHost.term }
   }
 
   #tellLeader(term: number, node: string | undefined): void {
@@ -461,14 +463,14 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   }
 
   maintained(maintenance: ReplicaMaintenance): void {
-    if (this.leading) this.#leader!.tick()
+    if (this.#leader?.ready) this.#leader.tick()
     else this.#proposeFirstGap()
     this.#lead(maintenance)
   }
 
   hasWorkWithin(aheadMs: number): boolean {
     const { level, shared, trustedWallMs } = this.#options
-    const machine = this.#shell.machine!
+    const machine = this.#shell.recoveredMachine
     const wallMs = trustedWallMs()
     // Neither a new feature level nor a disk with room again would wake the replica.
     if (wallMs === undefined || !level.has(latestLevel) || !shared.fullDisks.isEmpty) return true
@@ -483,7 +485,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   /** Returns true if the preferred leader is another replica that answers. If it returns later, this replica is woken. */
   #awaitsHandOver(): boolean {
     const preferred = this.preferred()
-    const { progress } = this.#shell.host!.inspect()
+    const { progress } = this.#shell.recoveredHost.inspect()
     const heardMs = progress.find(({ id }) => id === preferred)?.heardMs
     const sinceMs = this.#context.clock.monotonicMs() - limits.maintainIntervalMs
     return heardMs !== undefined && heardMs > sinceMs
@@ -513,8 +515,10 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
 
   #keptByGroups(nowMs: number | undefined): KeptRecords | undefined {
     const { shared, shard } = this.#options
-    const machine = this.#shell.machine!
-    const logTimeMs = this.leading ? this.#shell.host!.logTimeMs() : machine.lastAppendTimeMs
+    const machine = this.#shell.recoveredMachine
+    const logTimeMs = this.leading
+      ? this.#shell.recoveredHost.logTimeMs()
+      : machine.lastAppendTimeMs
     const due = dueRolls({ ...this.rule, machine, nowMs, logTimeMs })
     return shared.pins.tick(shard, machine, due, nowMs)
   }

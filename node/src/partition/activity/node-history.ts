@@ -5,6 +5,7 @@ import { groupBy } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
 import type { Histogram } from '../../observe/histogram.ts'
+import { required } from '../../observe/invariants.ts'
 import { coarseSteps, type SampleInterval, stepAt, TimeSeries } from '../../observe/time-series.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
@@ -206,7 +207,8 @@ export class NodeHistory {
   #sampleCommits(step: number): void {
     const { counts } = this.#dependencies.commitSeconds
     for (const [bucket, count] of counts.entries()) {
-      this.#commits.add(commitNames[bucket]!, step, count - (this.#commitCounts[bucket] ?? 0))
+      const name = required(commitNames[bucket], 'each bucket of the histogram has a series')
+      this.#commits.add(name, step, count - (this.#commitCounts[bucket] ?? 0))
     }
     this.#commitCounts = [...counts]
   }
@@ -263,7 +265,7 @@ export class NodeHistory {
   ): ReadonlyMap<number, Lag> {
     const current = machines.filter((machine) => machine !== undefined)
     const metadata = this.#dependencies.metadata()
-    const { topicId } = meters[0]!.shard
+    const { topicId } = required(meters[0], 'a section is sampled only if it has a replica').shard
     const indexes = current.reduce((sum, { applied }) => sum + applied.index, 0)
     const version = `${current.length} ${indexes} ${metadata.groupsRevisionOf(topicId)}`
     const last = this.#sampled.get(section)

@@ -2,6 +2,7 @@
 // have not moved yet. An outage fails thousands of records with a few error texts, so waiting records share
 // the most recent texts and lose older ones. A dead letter always keeps its text.
 import { limits } from '../../limits/limits.ts'
+import { inBounds, oldestKey } from '../../observe/invariants.ts'
 import { firstThat } from '../tables/first-that.ts'
 import type { Ranges } from './offset-set.ts'
 
@@ -67,7 +68,7 @@ export class Failures {
       const known = latest.get(error.text) ?? error
       latest.delete(error.text)
       latest.set(error.text, known)
-      if (latest.size > limits.errorTextsMax) latest.delete(latest.keys().next().value!)
+      if (latest.size > limits.errorTextsMax) latest.delete(oldestKey(latest))
     }
     const empty = latest.get(forgotten.text) ?? forgotten
     const all = this.#merged(added).map((failure) => {
@@ -82,7 +83,8 @@ export class Failures {
     const merged: Failure[] = []
     let at = 0
     for (const failure of added.toSorted((one, other) => one.offset - other.offset)) {
-      for (; at < all.length && all[at]!.offset <= failure.offset; at += 1) merged.push(all[at]!)
+      for (let next = all[at]; next && next.offset <= failure.offset; next = all[++at])
+        merged.push(next)
       if (merged.at(-1)?.offset === failure.offset) merged.pop()
       merged.push(failure)
     }
@@ -93,8 +95,8 @@ export class Failures {
     const { all } = this
     const gone = new Set<number>()
     for (let range = 0; range < ranges.length && all.length > 0; range += 2) {
-      const end = this.#from(ranges[range + 1]!)
-      for (let at = this.#from(ranges[range]!); at < end; at += 1) gone.add(at)
+      const end = this.#from(inBounds(ranges[range + 1]))
+      for (let at = this.#from(inBounds(ranges[range])); at < end; at += 1) gone.add(at)
     }
     if (gone.size === 0) return this
     const left = all.filter((_failure, at) => !gone.has(at))

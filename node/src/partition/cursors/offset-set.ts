@@ -3,7 +3,7 @@
 // them. A change returns a new set that shares the unchanged spans with the old one, which may still be in use,
 // for example by a checkpoint that is being written.
 
-import { invariant } from '../../observe/invariants.ts'
+import { inBounds, invariant, required } from '../../observe/invariants.ts'
 import { firstThat } from '../tables/first-that.ts'
 import {
   bitsOf,
@@ -80,13 +80,15 @@ export class OffsetSet {
     if (last === undefined) return this.floor
     if (last.bits === undefined) return this.endBelow(last.to)
     const word = last.bits.findLastIndex((bits) => bits !== 0)
-    return last.from + 32 * word + 32 - Math.clz32(last.bits[word]!)
+    return (
+      last.from + 32 * word + 32 - Math.clz32(required(last.bits[word], 'a span has an offset'))
+    )
   }
 
   /** Returns one past the set's highest offset below `offset`, or 0 if it has none. */
   endBelow(offset: number): number {
     for (let at = firstThat(this.spans, ({ from }) => from >= offset) - 1; at >= 0; at -= 1) {
-      const span = this.spans[at]!
+      const span = inBounds(this.spans[at])
       let end = Math.min(span.to, offset)
       while (end > span.from && !hasIn(span, end - 1)) end -= 1
       if (end > span.from) return end
@@ -134,8 +136,9 @@ export class OffsetSet {
     const add = (first: number, end: number): void => {
       const [low, high] = [Math.max(first, from), Math.min(end, to)]
       if (low >= high) return
-      if (low > (ranges.at(-1) ?? -1)) ranges.push(low, high)
-      else ranges[ranges.length - 1] = Math.max(high, ranges.at(-1)!)
+      const before = ranges.at(-1)
+      if (before === undefined || low > before) ranges.push(low, high)
+      else ranges[ranges.length - 1] = Math.max(high, before)
     }
     add(0, this.floor)
     for (const span of this.spans.filter((each) => each.to > from && each.from < to)) {
@@ -145,7 +148,7 @@ export class OffsetSet {
         first = end + 1
       }
       for (let bit = 0; span.bits !== undefined && bit < pageOffsets; bit += 1) {
-        if (span.bits[bit >>> 5]! & (1 << bit)) add(span.from + bit, span.from + bit + 1)
+        if (hasIn(span, span.from + bit)) add(span.from + bit, span.from + bit + 1)
       }
     }
     return ranges
@@ -154,31 +157,33 @@ export class OffsetSet {
   /** Returns the offsets from `from` up to `to` that are not in the set. It costs as much as `rangesBetween`. */
   gapsBetween(from: number, to: number): Ranges {
     const ends = [from, ...this.rangesBetween(from, to), to]
-    return ends.filter((_end, at) => ends[at - (at % 2)]! < ends[at - (at % 2) + 1]!)
+    const isGap = (at: number): boolean => inBounds(ends[at]) < inBounds(ends[at + 1])
+    return ends.filter((_end, at) => isGap(at - (at % 2)))
   }
 
   with(ranges: Ranges): OffsetSet {
     if (ranges.length === 0) return this
     const { floor } = this
-    if (this.spans.length === 0 && ranges.length === 2 && ranges[0]! <= floor) {
-      return new OffsetSet(Math.max(floor, ranges[1]!))
+    if (this.spans.length === 0 && ranges.length === 2 && inBounds(ranges[0]) <= floor) {
+      return new OffsetSet(Math.max(floor, inBounds(ranges[1])))
     }
     // The spans must have all offsets below the floor in the page that contains it, so that this page can become full.
     const editor = new Editor(this.spans, true)
     editor.change(pageOf(floor), floor)
     for (let at = 0; at < ranges.length; at += 2)
-      editor.change(Math.max(ranges[at]!, floor), ranges[at + 1]!)
+      editor.change(Math.max(inBounds(ranges[at]), floor), inBounds(ranges[at + 1]))
     const spans = editor.finish()
     return above(nextMissing(spans, floor), spans)
   }
 
   without(ranges: Ranges): OffsetSet {
     if (ranges.length === 0) return this
-    const floor = Math.min(this.floor, ranges[0]!)
+    const floor = Math.min(this.floor, inBounds(ranges[0]))
     const whole = new Editor(this.spans, true)
     whole.change(pageOf(floor), this.floor)
     const editor = new Editor(whole.finish(), false)
-    for (let at = 0; at < ranges.length; at += 2) editor.change(ranges[at]!, ranges[at + 1]!)
+    for (let at = 0; at < ranges.length; at += 2)
+      editor.change(inBounds(ranges[at]), inBounds(ranges[at + 1]))
     return above(floor, editor.finish())
   }
 
@@ -210,13 +215,14 @@ export function countIn(ranges: Ranges): number {
 
 export function* offsetsOf(ranges: Ranges): Generator<number> {
   for (let at = 0; at < ranges.length; at += 2) {
-    for (let offset = ranges[at]!; offset < ranges[at + 1]!; offset += 1) yield offset
+    for (let offset = inBounds(ranges[at]); offset < inBounds(ranges[at + 1]); offset += 1)
+      yield offset
   }
 }
 
 function hasIn({ from, bits, holes }: Span, offset: number): boolean {
   if (bits === undefined) return holes[countBefore(holes, offset)] !== offset
-  return (bits[(offset - from) >>> 5]! & (1 << (offset - from))) !== 0
+  return (inBounds(bits[(offset - from) >>> 5]) & (1 << (offset - from))) !== 0
 }
 
 /** Counts the offsets that the spans have below `offset`. */
@@ -232,12 +238,12 @@ function countBelow(spans: readonly Span[], offset: number): number {
 function nextMissing(spans: readonly Span[], offset: number): number {
   let next = offset
   for (let at = firstThat(spans, ({ to }) => to > offset); at < spans.length; at += 1) {
-    const { from, to, bits, holes } = spans[at]!
+    const { from, to, bits, holes } = inBounds(spans[at])
     if (from > next) break
     const hole = holes[countBefore(holes, next)]
     if (hole !== undefined) return hole
     for (let bit = next - from; bits !== undefined && bit < pageOffsets; bit = (bit | 31) + 1) {
-      const missing = ~bits[bit >>> 5]! >>> (bit & 31)
+      const missing = ~inBounds(bits[bit >>> 5]) >>> (bit & 31)
       if (missing !== 0) return from + bit + 31 - Math.clz32(missing & -missing)
     }
     next = to
@@ -250,7 +256,8 @@ function above(floor: number, spans: readonly Span[]): OffsetSet {
   const page = pageOf(floor)
   const isNeeded = countBelow(spans, page + pageOffsets) > countBelow(spans, floor)
   const start = isNeeded ? page : page + pageOffsets
-  if (spans.length === 0 || spans[0]!.from >= start) return new OffsetSet(floor, spans)
+  const first = spans[0]
+  if (first === undefined || first.from >= start) return new OffsetSet(floor, spans)
   const [source, list] = [new SpanSource(spans), new SpanList()]
   source.moveBelow(start)
   source.moveBelow(Number.POSITIVE_INFINITY, list)
@@ -298,8 +305,8 @@ class Editor {
     for (let bit = from - this.#page; bit < end; bit = (bit | 31) + 1) {
       const width = Math.min(32 - (bit & 31), end - bit)
       const mask = (0xffff_ffff >>> (32 - width)) << (bit & 31)
-      if (this.#adds) bits[bit >>> 5]! |= mask
-      else bits[bit >>> 5]! &= ~mask
+      const word = inBounds(bits[bit >>> 5])
+      bits[bit >>> 5] = this.#adds ? word | mask : word & ~mask
     }
     return to
   }

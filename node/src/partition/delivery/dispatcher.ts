@@ -3,6 +3,7 @@
 // also owns the single timer that expires sessions and `take` requests. That timer does not run while the node
 // has no consumers.
 import type { Host, TimerHandle } from '@quorate/actors'
+import { required } from '../../observe/invariants.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
 import { Departures } from '../leases/member.ts'
 import { Roster } from './roster.ts'
@@ -128,7 +129,8 @@ export class Dispatcher {
       this.#due.delete(roster)
       this.#guarded(() => roster.dispatch(nowMs))
       if (this.nowMs() - nowMs < turnMs) continue
-      roster.servedAt = Math.max(roster.servedAt, due.at(-1)!.servedAt + 1)
+      const latest = required(due.at(-1), 'the roster that was just served is among those due')
+      roster.servedAt = Math.max(roster.servedAt, latest.servedAt + 1)
       break
     }
     for (const run of this.#soon) this.#guarded(run)

@@ -8,7 +8,7 @@ import type { DeadLetterIndex } from '../dead-letters/dead-letter-index.ts'
 import type { RecordOfGroup } from '../inspection/attempt-log.ts'
 import type { StateHere } from '../inspection/inspection.ts'
 import { cursors } from '../parts/cursors.ts'
-import { deadLetterFields, deadLettersOf } from '../parts/dead-letter-rows.ts'
+import { deadLetterAt, deadLetterFields } from '../parts/dead-letter-rows.ts'
 import { LogScanner, readRecord } from '../reading/log-reads.ts'
 import type { LedGroup } from './local-groups.ts'
 
@@ -62,15 +62,13 @@ function deadCopyOf(
   for (const { fields } of deadLetters.pages()) {
     // Search the raw array, because creating objects for a million dead letters would block the event loop.
     for (let at = fields.indexOf(offset); at !== -1; at = fields.indexOf(offset, at + 1)) {
-      const from = at - (at % deadLetterFields)
-      const [deadLetter] = deadLettersOf({ fields: fields.subarray(from, from + deadLetterFields) })
-      const { originPartition, originOffset } = deadLetter!
+      const row = deadLetterAt(fields, at - (at % deadLetterFields))
       if (
-        deadLetter!.groupId === groupId &&
-        originPartition === partition &&
-        originOffset === offset
+        row.groupId === groupId &&
+        row.originPartition === partition &&
+        row.originOffset === offset
       )
-        return deadLetter!.offset
+        return row.offset
     }
   }
   return undefined

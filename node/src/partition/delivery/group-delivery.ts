@@ -326,10 +326,11 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   endWindow({ sinceMs, offsets }: Suspension): boolean {
     const overMs = this.clock.monotonicMs() - limits.drainMs
     const window = this.#handOut?.window
-    const isMeant = (run: Run): boolean => offsets.has(window!.offsetAt(window!.firstOf(run.key)))
+    if (window === undefined) return this.isSteady
+    const isMeant = (run: Run): boolean => offsets.has(window.offsetAt(window.firstOf(run.key)))
     const isAwaited = (run: Run): boolean =>
       run.leased > 0 && Math.max(run.sinceMs, isMeant(run) ? 0 : sinceMs) > overMs
-    if (this.#handOut !== undefined && !this.runs().some(isAwaited)) this.beginAnew()
+    if (!this.runs().some(isAwaited)) this.beginAnew()
     return this.#handOut === undefined && this.isSteady
   }
 

@@ -169,9 +169,12 @@ export class GroupReport {
     if (failures.all.length >= limits.failingRecordsMax) {
       return failures.all.slice(0, namedMax).map(({ offset }) => offset)
     }
-    const offsets = [firstOpen(cursor)]
-    while (offsets.length < namedMax) offsets.push(passed.nextMissing(offsets.at(-1)! + 1))
-    return offsets.filter((offset) => offset < endOffset)
+    const offsets: number[] = []
+    for (let next = firstOpen(cursor); next < endOffset && offsets.length < namedMax; ) {
+      offsets.push(next)
+      next = passed.nextMissing(next + 1)
+    }
+    return offsets
   }
 
   #whyStopped(blockers: readonly string[]): string {
@@ -255,8 +258,9 @@ export class AppendTimes {
     }
     readSurvivors(leadership, offset, 1, (_error, batches) => {
       const survivor = batches.find(({ isRemoved }) => !isRemoved)
-      if (survivor !== undefined || batches.length === 0) done(survivor)
-      else this.#readOne(leadership.machine.gaps.after(batches.at(-1)!.nextOffset), done)
+      const last = batches.at(-1)
+      if (survivor !== undefined || last === undefined) done(survivor)
+      else this.#readOne(leadership.machine.gaps.after(last.nextOffset), done)
     })
   }
 
@@ -270,7 +274,8 @@ export class AppendTimes {
         (request.offset >= entry.baseOffset && request.offset < entry.nextOffset)
       const answered = this.#open.filter(isAnswered)
       this.#open = this.#open.filter((request) => !isAnswered(request))
-      if (this.#open.length > 0) this.#read(this.#open[0]!.offset)
+      const [next] = this.#open
+      if (next !== undefined) this.#read(next.offset)
       for (const { done } of answered) done(entry?.appendTimeMs)
     })
   }

@@ -13,7 +13,7 @@ import {
 import type { CallResult } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
-import { required } from '../../observe/invariants.ts'
+import { oldestKey, required } from '../../observe/invariants.ts'
 import { boundedRecord } from '../decoding/batch-decoder.ts'
 import type { Leases, Run } from '../leases/leases.ts'
 import { Member, type Recipient } from '../leases/member.ts'
@@ -181,8 +181,7 @@ export class PlainLeases implements PlainConsumers {
     roster.plainMs = this.#dispatcher.nowMs()
     plainNames.delete(told.name)
     plainNames.set(told.name, roster.plainMs)
-    if (plainNames.size > limits.plainLabelsMax + 1)
-      plainNames.delete(plainNames.keys().next().value!)
+    if (plainNames.size > limits.plainLabelsMax + 1) plainNames.delete(oldestKey(plainNames))
   }
 
   /** Fails the leases that have expired. Returns true if any leases or long polls remain. */

@@ -114,16 +114,14 @@ export class Roster {
 
   #ownersOf({ group, partitions }: GroupDelivery, present: readonly Member[]): readonly Member[] {
     const among = present.filter(({ recipient }) => recipient.process !== undefined)
-    const before = this.#owners?.among
-    const hasGrown = this.#owners?.partitions !== partitions
     if (
-      hasGrown ||
-      before?.length !== among.length ||
-      among.some((member, at) => member !== before[at])
+      this.#owners?.partitions !== partitions ||
+      this.#owners.among.length !== among.length ||
+      this.#owners.among.some((member, at) => member !== among[at])
     ) {
       this.#owners = { among, partitions, all: owners(among, group.topicId, partitions) }
     }
-    return this.#owners!.all
+    return this.#owners.all
   }
 
   /**

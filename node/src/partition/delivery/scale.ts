@@ -7,6 +7,7 @@ import {
   rateStepMs,
   replayPartition,
 } from '@quorate/protocol'
+import { required } from '../../observe/invariants.ts'
 import type { LedGroup } from './local-groups.ts'
 
 /** The target fraction of time for which a handler is busy. Above it, queues grow steeply. */
@@ -32,7 +33,10 @@ export function handlersToCatchUp(
   lag: number,
   handlerMs: number,
 ): number {
-  const allowed = limit === undefined ? Number.POSITIVE_INFINITY : 1000 / rateStepMs(limit)!
+  const allowed =
+    limit === undefined
+      ? Number.POSITIVE_INFINITY
+      : 1000 / required(rateStepMs(limit), "a group's rate limit was validated")
   return handlersFor(Math.min(allowed, rate + lag / catchUpSeconds), handlerMs)
 }
 

@@ -18,6 +18,7 @@ import {
 } from '@quorate/protocol'
 import type { Caller } from '../../api/caller.ts'
 import { limits } from '../../limits/limits.ts'
+import { invariant } from '../../observe/invariants.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { NodeCounts } from '../leases/group-context.ts'
@@ -310,22 +311,24 @@ class Session implements Recipient {
       const from = results.length
       hasNext = settleAlike(request, delivery, member, nowMs, results)
       if (delivery === undefined) continue
-      if (!places.has(delivery)) places.set(delivery, [])
-      places.get(delivery)!.push({ from, to: results.length })
+      const ranges = places.get(delivery) ?? []
+      if (ranges.length === 0) places.set(delivery, ranges)
+      ranges.push({ from, to: results.length })
     }
     return places
   }
 
   acknowledge({ topicId, partition }: ShardId, ack: TransactionAck): SettlementResult {
     const member = this.#members.get(ack.member)
-    const roster = member?.isAdmitted() ? this.#dispatcher.rosterOf(member.groupId) : undefined
+    if (!member?.isAdmitted()) return 'lost'
+    const roster = this.#dispatcher.rosterOf(member.groupId)
     const delivery = [partition, replayPartition]
-      .map((each) => roster?.led.get(each))
+      .map((each) => roster.led.get(each))
       .find((each) => each?.shard.topicId === topicId)
     if (delivery === undefined) return 'lost'
-    const result = delivery.acknowledgeOnce(member!, { ...ack, partition, kind: 'ack' })
+    const result = delivery.acknowledgeOnce(member, { ...ack, partition, kind: 'ack' })
     delivery.wake()
-    roster!.wake()
+    roster.wake()
     return result
   }
 
@@ -339,13 +342,12 @@ class Session implements Recipient {
     this.#unwatch?.()
     this.#takes.abandon()
     for (const member of this.#members.values()) {
-      const silent = {
-        process: this.process,
-        caller: this.#caller!,
-        sinceMs: this.reports!.heardMs,
-      }
-      if (this.connected && member.wasAdmitted)
+      if (this.connected && member.wasAdmitted) {
+        const { process, caller, reports } = this
+        invariant(caller !== undefined && reports !== undefined, 'members join by a renewal')
+        const silent = { process, caller, sinceMs: reports.heardMs }
         this.#dispatcher.rosterOf(member.groupId).silent = silent
+      }
       this.#remove(member, this.id)
     }
   }
@@ -386,7 +388,7 @@ function settleAlike(
 ): boolean {
   const { member: number, partition } = request
   while (request.member === number && request.partition === partition) {
-    results.push(delivery?.settle(member!, request, nowMs) ?? 'lost')
+    results.push(delivery && member ? delivery.settle(member, request, nowMs) : 'lost')
     if (!request.next()) return false
   }
   return true

@@ -3,6 +3,7 @@
 // first.
 import type { FailedAttempt } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
+import { oldestKey } from '../../observe/invariants.ts'
 
 export interface RecordOfGroup {
   readonly groupId: number
@@ -55,7 +56,7 @@ export class AttemptLog {
       failsAlone: followsAck || (earlier?.failsAlone ?? false),
     })
     this.#size += failures.length
-    while (this.#size > limits.failedAttemptsMax) this.#delete(this.#byRecord.keys().next().value!)
+    while (this.#size > limits.failedAttemptsMax) this.#delete(oldestKey(this.#byRecord))
   }
 
   of(record: RecordOfGroup): AttemptHistory | undefined {

@@ -8,6 +8,7 @@ import {
   replayPartition,
   type WalkedBatch,
 } from '@quorate/protocol'
+import { required } from '../../observe/invariants.ts'
 import { type Cursor, firstOpen, firstUnsettled, isParked } from '../cursors/cursor.ts'
 import { endingAt } from '../cursors/endings.ts'
 import type { FlowFacts } from '../leases/flow.ts'
@@ -71,7 +72,10 @@ export class Inspection {
     const failure = this.cursor.failures.at(offset)
     const logged = failure && this.#attempts.of({ groupId: group.id, partition, offset })
     const last = logged?.failures.at(-1)
-    const sinceMs = failure === undefined ? run!.sinceMs : logged?.firstMs
+    const sinceMs =
+      failure === undefined
+        ? required(run, 'a record in flight is leased or has failed').sinceMs
+        : logged?.firstMs
     const member = run?.member.told.name ?? last?.member
     const error = failure?.error.text || last?.error
     return {

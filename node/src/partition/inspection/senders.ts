@@ -4,6 +4,7 @@
 // first. write-service.ts adds rows, and handlers/trace/ reads them.
 import type { Caller } from '../../api/caller.ts'
 import { limits } from '../../limits/limits.ts'
+import { required } from '../../observe/invariants.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 
 export interface Source {
@@ -49,7 +50,7 @@ export class Senders {
   }
 
   #forgetOldest(): void {
-    const [key, rows] = this.#rows.entries().next().value!
+    const [key, rows] = required(this.#rows.entries().next().value, 'the counted rows exist')
     this.#size -= rows.splice(0, Math.ceil(rows.length / 2)).length
     if (rows.length === 0) this.#rows.delete(key)
   }

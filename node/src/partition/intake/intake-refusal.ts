@@ -32,12 +32,14 @@ export function intakeRefusal(
   const { degrading, metadata } = dependencies
   const { topicId } = leadership.host.shard
   const degraded = degrading.now()
-  for (const id of degraded === undefined ? [] : [topicId, ...others]) {
-    const topic = metadata().topicById(id)
-    const importance = topicOption(topic?.config ?? {}, 'importance')
-    if (topic === undefined || !isBelow(importance, degraded!)) continue
-    const why = `topic ${topic.name} has ${importance} importance, and the cluster is degraded (${degraded!.causes[0]})`
-    return carrying('QUORATE_DEGRADED', `${why}; retry after 1 s`)
+  if (degraded !== undefined) {
+    for (const id of [topicId, ...others]) {
+      const topic = metadata().topicById(id)
+      const importance = topicOption(topic?.config ?? {}, 'importance')
+      if (topic === undefined || !isBelow(importance, degraded)) continue
+      const why = `topic ${topic.name} has ${importance} importance, and the cluster is degraded (${degraded.causes[0]})`
+      return carrying('QUORATE_DEGRADED', `${why}; retry after 1 s`)
+    }
   }
   if (memoryShortageOf(leadership.host.shard, dependencies) === 'full') return memoryFullDetail
   return backlogRefusal(leadership, metadata())

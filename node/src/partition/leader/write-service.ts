@@ -356,8 +356,10 @@ export class WriteQueue {
   /** Takes the oldest writes, until they and those that wait for their commit have `itemsMax` items. */
   takeGathered(itemsMax = Number.POSITIVE_INFINITY): readonly WriteCommand[] {
     let count = 0
-    for (let items = this.#waitingItems; count < this.#gathered.length && items < itemsMax; ) {
-      const write = this.#gathered[count++]!
+    let items = this.#waitingItems
+    for (const write of this.#gathered) {
+      if (items >= itemsMax) break
+      count += 1
       items += itemsOf(write)
       this.#gatheredBytes -= write.batch.byteLength
     }

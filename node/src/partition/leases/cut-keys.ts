@@ -97,9 +97,10 @@ export class CutKeys {
   takenOut(keyHash: number, offsets: readonly number[]): readonly number[] {
     const cut = this.of(keyHash)
     const inRange = cut === undefined ? [] : offsets.filter((offset) => offset >= cut.from)
-    if (cut === undefined || inRange.length === 0) return offsets
+    const [first] = inRange
+    if (cut === undefined || first === undefined) return offsets
     cut.placed -= inRange.length
-    cut.walked = cut.placed === 0 ? this.#context.cursor.gaps.after(cut.from) : inRange[0]!
+    cut.walked = cut.placed === 0 ? this.#context.cursor.gaps.after(cut.from) : first
     const kept = firstThat(cut.unwanted, ({ offset }) => offset >= cut.walked)
     this.#unwanted -= cut.unwanted.splice(kept).length
     return offsets.filter((offset) => offset < cut.from)

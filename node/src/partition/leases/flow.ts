@@ -2,6 +2,7 @@
 // usual rates cover the last hour during which the group kept up, so a long backlog never becomes the
 // baseline. The figures exist only in the leader's memory, and ../inspection/inspection.ts reads them.
 import type { Rates } from '@quorate/protocol'
+import { required } from '../../observe/invariants.ts'
 
 interface Sample {
   readonly atMs: number
@@ -81,8 +82,8 @@ export class Flow {
   constructor(nowMs: number, arrived: number) {
     this.acknowledgedMs = nowMs
     this.#arrivedAtStart = arrived
-    this.#samples = [this.#sample(nowMs, arrived)]
-    this.#calm = this.#samples[0]!
+    this.#calm = this.#sample(nowMs, arrived)
+    this.#samples = [this.#calm]
   }
 
   /** Returns the time since the last acknowledgement, if this leader has seen one. */
@@ -101,7 +102,8 @@ export class Flow {
 
   /** Called periodically. `queued` is the number of records that wait for a handler. */
   tick(nowMs: number, arrived: number, queued: number, handlerMs: number | undefined): void {
-    const [last, sample] = [this.#samples.at(-1)!, this.#sample(nowMs, arrived)]
+    const last = required(this.#samples.at(-1), 'a flow has at least one sample')
+    const sample = this.#sample(nowMs, arrived)
     if (nowMs - last.atMs < spanMsMin) return
     const { arrival } = ratesBetween(last, sample)
     const isCalm = queued <= Math.max(1, arrival)

@@ -8,6 +8,7 @@ import {
   type WalkedBatch,
 } from '@quorate/protocol'
 import { groupBy } from '@quorate/protocol/private'
+import { inBounds } from '../../observe/invariants.ts'
 
 export type RecordTest = (batch: WalkedBatch, offset: number) => boolean
 
@@ -100,8 +101,9 @@ function search<Each extends Pattern>(
   let high = patterns.length
   while (low < high) {
     const middle = (low + high) >>> 1
-    const order = compare(bytes, from, to, patterns[middle]!)
-    if (order === 0) return patterns[middle]
+    const pattern = inBounds(patterns[middle])
+    const order = compare(bytes, from, to, pattern)
+    if (order === 0) return pattern
     if (order < 0) high = middle
     else low = middle + 1
   }
@@ -113,7 +115,7 @@ function compare(bytes: Uint8Array, from: number, to: number, pattern: Pattern):
   const { start, hasRest } = pattern
   const shared = Math.min(to - from, start.length)
   for (let at = 0; at < shared; at += 1) {
-    const difference = bytes[from + at]! - start[at]!
+    const difference = inBounds(bytes[from + at]) - inBounds(start[at])
     if (difference !== 0) return difference
   }
   const rest = to - from - start.length

@@ -1,6 +1,8 @@
 // Stores the leases of consecutive unordered records with one object for each range, instead of one `Run` for each
 // record. Every record still has its own token, so members cannot tell the difference. A range only supports acks:
 // before anything else happens to one of its records, leases.ts moves that record into a `Run`.
+
+import { required } from '../../observe/invariants.ts'
 import { firstThat } from '../tables/first-that.ts'
 import type { Member } from './member.ts'
 import { none } from './window.ts'
@@ -87,7 +89,7 @@ export class LeaseRanges {
 }
 
 export function keyIn(range: LeaseRange, token: number): number {
-  return range.keys[token - range.token]!
+  return required(range.keys[token - range.token], 'the token belongs to the range')
 }
 
 function has(range: LeaseRange | undefined, token: number): boolean {

@@ -5,7 +5,7 @@
 // ../service/cursor-writer.ts.
 
 import { keptError, type Settlement, type SettlementResult } from '@quorate/protocol'
-import { invariant, required } from '../../observe/invariants.ts'
+import { invariant, oldestKey, required } from '../../observe/invariants.ts'
 import { type ErrorText, errorText } from '../cursors/failures.ts'
 import type { GatheredProgress } from '../service/cursor-writer.ts'
 import type { CutKeys } from './cut-keys.ts'
@@ -470,7 +470,7 @@ export class AbandonedRecords {
     const times = (this.#times.get(offset) ?? 0) + 1
     this.#times.delete(offset)
     this.#times.set(offset, times)
-    if (this.#times.size > recordsMax) this.#times.delete(this.#times.keys().next().value!)
+    if (this.#times.size > recordsMax) this.#times.delete(oldestKey(this.#times))
     return times > freeTimes
   }
 

@@ -123,7 +123,8 @@ export class Member {
    * leases, and otherwise one of a new key.
    */
   hasRoom(nowMs: number, run?: Run): boolean {
-    if (this.isDedicated && this.hotKey!.run !== run) return false
+    const hotKey = this.isDedicated ? this.hotKey : undefined
+    if (hotKey !== undefined && hotKey.run !== run) return false
     return this.asks && nowMs >= this.reservedUntilMs
   }
 

@@ -4,6 +4,7 @@
 
 import { maxDecompressedBytes } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
+import { inBounds, invariant, oldestKey, required } from '../../observe/invariants.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { OffsetSet } from '../cursors/offset-set.ts'
 import { type KeptRange, kept } from '../parts/kept.ts'
@@ -180,7 +181,8 @@ export class PartitionBatches {
     const stretch = this.#stretchAt(offset)
     if (stretch === undefined) return undefined
     const { entries, batches, batchBytes } = stretch
-    const entry = entries[firstThat(entries, ({ nextOffset }) => nextOffset > offset)]!
+    const entry = entries[firstThat(entries, ({ nextOffset }) => nextOffset > offset)]
+    invariant(entry !== undefined, 'a stretch ends with its last batch')
     const batch = batches.get(entry) ?? this.#walk(stretch, entry)
     stretch.isUsed = true
     this.#budget.use(stretch, stretch.batchBytes - batchBytes)
@@ -294,14 +296,15 @@ export class PartitionBatches {
     // A read of survivors can begin at any offset, so the cached ones may begin inside one of these batches.
     const end = read.at(-1)?.nextOffset ?? 0
     if (this.#stretchAt(offset) !== undefined) return
-    while (this.#endAfter(offset) < end) this.#budget.drop(this.#stretches[this.#placeOf(offset)]!)
+    while (this.#endAfter(offset) < end)
+      this.#budget.drop(inBounds(this.#stretches[this.#placeOf(offset)]))
     const byteLength = read.reduce((sum, { payload }) => sum + payload.byteLength, 0)
     this.#keep([...read], byteLength, { range: this.#rangeAt(offset) })
   }
 
   #keep(entries: GroupBatch[], byteLength: number, source: Stretch['source']): void {
-    if (entries.length === 0) return
-    const [from, to] = [entries[0]!.baseOffset, entries.at(-1)!.nextOffset]
+    const [from, to] = [entries[0]?.baseOffset, entries.at(-1)?.nextOffset]
+    if (from === undefined || to === undefined) return
     const forget = (): void => {
       this.#stretches.splice(this.#placeOf(from), 1)
       this.#last = undefined
@@ -330,7 +333,8 @@ export class PartitionBatches {
 /** Returns the memory that decoding added: the index, and the records if they were decompressed or copied. */
 function ownBytesOf({ from, to, records }: ReadyBatch, { payload }: GroupBatch): number {
   if (records === undefined) return 0
-  const isShared = records.bytes.buffer === payload.pieces.at(-1)!.buffer
+  const isShared =
+    records.bytes.buffer === required(payload.pieces.at(-1), 'a decoded batch has bytes').buffer
   return 8 * (to - from) + (isShared ? 0 : records.bytes.byteLength)
 }
 
@@ -389,7 +393,7 @@ export class BatchBudget {
     kept.byteLength += moreBytes
     this.#counts.batchBytes += moreBytes
     this.#kept.delete(kept)
-    while (this.#kept.size > 0 && this.#isOver()) this.drop(this.#kept.values().next().value!)
+    while (this.#kept.size > 0 && this.#isOver()) this.drop(oldestKey(this.#kept))
     this.#kept.add(kept)
   }
 

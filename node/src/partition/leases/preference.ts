@@ -2,6 +2,8 @@
 // combined hash wins. Every leader computes the same result without coordination. Keys therefore tend to stay
 // with their members, and a new member gets its share.
 
+import { required } from '../../observe/invariants.ts'
+
 export interface Ranked {
   /** The hash of the member's name. */
   readonly hash: number
@@ -45,9 +47,10 @@ export function owners<Member extends Ranked>(
   let open: Member[] = []
   return Array.from({ length: partitions }, (_, partition) => {
     if (open.length === 0) open = [...members]
-    const owner = preferred(open, mix(topicId, partition))!
-    counts.set(owner, (counts.get(owner) ?? 0) + 1)
-    if (counts.get(owner)! >= share) open.splice(open.indexOf(owner), 1)
+    const owner = required(preferred(open, mix(topicId, partition)), 'some member has room')
+    const count = (counts.get(owner) ?? 0) + 1
+    counts.set(owner, count)
+    if (count >= share) open.splice(open.indexOf(owner), 1)
     return owner
   })
 }

@@ -2,6 +2,7 @@
 // in isolation, or a dead letter.
 import type { RetryPolicy } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
+import { invariant } from '../../observe/invariants.ts'
 import type { Failure } from '../cursors/failures.ts'
 import { mix } from './preference.ts'
 
@@ -25,7 +26,8 @@ export function retryPauseMs(
 
 /** Returns the backoff plus up to 20% of jitter, so that records that failed together are not retried together. */
 export function backoffMs(policy: RetryPolicy, attempt: number, salt: number): number {
-  const pauseMs = policy.backoffMs[attempt - 1] ?? policy.backoffMs.at(-1)!
+  const pauseMs = policy.backoffMs[attempt - 1] ?? policy.backoffMs.at(-1)
+  invariant(pauseMs !== undefined, 'a retry policy has at least one backoff')
   return Math.floor(pauseMs * (1 + mix(salt, attempt) / 2 ** 30 / 5))
 }
 

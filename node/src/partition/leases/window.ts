@@ -1,10 +1,11 @@
 // The window holds the unsettled records that a leader has read for one group, as one linked list per key. A
 // *place* is a record's index into the typed arrays, and a *key* is such an index too. A settled record frees
 // its place at once, so one slow record does not keep later ones in memory. The window stores no record bytes
-// and knows nothing of members. window-filler.ts fills it, and leases.ts empties it.
+// and knows nothing of members. window-filler.ts fills it, and leases.ts empties it. A method that takes a place or a key
+// throws if it is given `none`.
 import { neverMs } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { invariant } from '../../observe/invariants.ts'
+import { inBounds, invariant } from '../../observe/invariants.ts'
 
 /** The index that stands for "no record" or "no key". */
 export const none = -1
@@ -104,33 +105,33 @@ export class Window {
     return key === none ? 0 : this.countOf(key)
   }
   firstOf(key: number): number {
-    return this.#keys[4 * key]!
+    return inBounds(this.#keys[4 * key])
   }
   countOf(key: number): number {
-    return this.#keys[4 * key + 2]!
+    return inBounds(this.#keys[4 * key + 2])
   }
   hashOf(key: number): number {
-    return this.#keys[4 * key + 3]!
+    return inBounds(this.#keys[4 * key + 3])
   }
   offsetAt(place: number): number {
-    return this.#offsets[place]!
+    return inBounds(this.#offsets[place])
   }
   bytesAt(place: number): number {
-    return this.#places[2 * place + 1]!
+    return inBounds(this.#places[2 * place + 1])
   }
   expiryAt(place: number): number {
-    return this.#expiries === undefined ? neverMs : this.#expiries[place]!
+    return this.#expiries === undefined ? neverMs : inBounds(this.#expiries[place])
   }
   /** Returns the index of the next record with the same key, or `none`. */
   after(place: number): number {
-    return this.#places[2 * place]!
+    return inBounds(this.#places[2 * place])
   }
 
   /** Adds a key without records, and returns it. The window must not be full. */
   addKey(hash: number): number {
     if (this.#freeKey === none) this.#grow()
     const key = this.#freeKey
-    this.#freeKey = this.#keys[4 * key]!
+    this.#freeKey = this.firstOf(key)
     this.#keys[4 * key] = none
     this.#keys[4 * key + 3] = hash
     if (hash !== unordered) this.#keyByHash.set(hash, key)
@@ -156,12 +157,13 @@ export class Window {
     if (this.#expiries !== undefined) this.#expiries[place] = expiryMs
     this.#places[2 * place] = none
     this.#places[2 * place + 1] = byteLength
-    if (this.countOf(key) === 0) {
+    const count = this.countOf(key)
+    if (count === 0) {
       keys[4 * key] = place
       this.#heads += 1
-    } else this.#places[2 * keys[4 * key + 1]!] = place
+    } else this.#places[2 * inBounds(keys[4 * key + 1])] = place
     keys[4 * key + 1] = place
-    keys[4 * key + 2]! += 1
+    keys[4 * key + 2] = count + 1
     this.#size += 1
     return place
   }
@@ -169,11 +171,12 @@ export class Window {
   removeFirst(key: number): void {
     const place = this.firstOf(key)
     this.#keys[4 * key] = this.after(place)
-    this.#keys[4 * key + 2]! -= 1
+    const count = this.countOf(key) - 1
+    this.#keys[4 * key + 2] = count
     this.#places[2 * place] = this.#freePlace
     this.#freePlace = place
     this.#size -= 1
-    if (this.countOf(key) === 0) this.#heads -= 1
+    if (count === 0) this.#heads -= 1
     this.onRemoved?.(this.hashOf(key))
   }
 

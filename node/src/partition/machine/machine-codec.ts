@@ -14,6 +14,7 @@ import { chunksOf, FieldReader, FieldWriter, joinChunks, QuorateError } from '@q
 import type { Chain } from '@quorate/raft'
 import type { ClusterLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
+import { inBounds, required } from '../../observe/invariants.ts'
 import type { LogProgressState, RollPoint } from '../../replication/log-progress.ts'
 import type { StateReader } from '../../replication/state-intake.ts'
 import type { FrozenState } from '../../storage/storage.ts'
@@ -40,12 +41,15 @@ export function encodeMachine(
   kinds: readonly PartKind[],
   level: Pick<ClusterLevel, 'has'>,
 ): FrozenState {
-  const sections = parts.map((part, at) => ({ tag: kinds[at]!.tag, section: part.freeze() }))
+  const sections = parts.map((part, at) => ({
+    tag: inBounds(kinds[at]).tag,
+    section: part.freeze(),
+  }))
   // If any part other than the producer table has rows, the cluster must have reached the feature level
   // `readsSections`, even if this node has not learned of it yet.
   const isTagged = level.has(readsSections) || sections.slice(1).some(hasRows)
   const head = [encodeHead(log, isTagged ? taggedVersion : plainVersion), encodeRolls(log.rolls)]
-  if (!isTagged) return inSequence([...head, encodeRows(sections[0]!.section)])
+  if (!isTagged) return inSequence([...head, encodeRows(inBounds(sections[0]).section)])
   const filled = sections.filter(hasRows)
   const tagged = filled.flatMap(({ tag, section }) => [encodeUint16(tag), encodeRows(section)])
   return inSequence([...head, encodeUint16(filled.length), ...tagged])
@@ -131,9 +135,10 @@ export class MachineDecoder implements StateReader<MachineState> {
     this.#goOn()
   }
 
+  /** Call it only once, and not after `read` has thrown. */
   finish(): MachineState {
     this.#ended = true
-    return this.#goOn()!
+    return required(this.#goOn(), 'a decoder that has failed or finished is not used again')
   }
 
   #goOn(): MachineState | undefined {
@@ -159,7 +164,7 @@ export class MachineDecoder implements StateReader<MachineState> {
     yield* this.#readRows(rollBytes, { restore: (reader) => rolls.push(readRoll(reader)) })
     const parts = this.#kinds.map((kind) => kind.create())
     if (version === taggedVersion) yield* this.#readSections(parts)
-    else yield* this.#readRows(this.#kinds[0]!.rowBytesMax, parts[0]!)
+    else yield* this.#readPart(parts, 0)
     while (this.#lacks(1)) yield
     if (this.#fields.remaining > 0) throw damaged('extra bytes follow the state')
     return { log, parts }
@@ -175,9 +180,13 @@ export class MachineDecoder implements StateReader<MachineState> {
       const at = this.#kinds.findIndex((kind) => kind.tag === tag)
       // An unknown section is never skipped, because this replica would diverge without it.
       if (at === -1) throw ofOtherVersion(`has the unknown section ${tag}`)
-      yield* this.#readRows(this.#kinds[at]!.rowBytesMax, parts[at]!)
+      yield* this.#readPart(parts, at)
       before = tag
     }
+  }
+
+  #readPart(parts: readonly Part[], at: number): Reading<void> {
+    return this.#readRows(inBounds(this.#kinds[at]).rowBytesMax, inBounds(parts[at]))
   }
 
   *#readRows(rowBytesMax: number, into: Pick<Part, 'restore'>): Reading<void> {

@@ -8,7 +8,7 @@ import { OffsetGaps, topicOptions } from '@quorate/protocol/private'
 import type { LogPoint } from '@quorate/raft'
 import type { ClusterLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
-import type { InvariantChecker } from '../../observe/invariants.ts'
+import { type InvariantChecker, required } from '../../observe/invariants.ts'
 import { MachineDisagreement } from '../../replication/disagreement.ts'
 import { LogProgress, type RollPoint, type SegmentRule } from '../../replication/log-progress.ts'
 import { decodeLogStart, type LogStart } from '../../replication/log-start.ts'
@@ -126,6 +126,10 @@ export class PartitionMachine {
     return ofParts[this.#placeOf(kind)] as Result
   }
 
+  #partAt(place: number): Part {
+    return required(this.#parts[place], 'the machine has one part of each kind')
+  }
+
   #placeOf({ tag }: PartKind): number {
     return this.#places[tag] ?? -1
   }
@@ -240,7 +244,7 @@ export class PartitionMachine {
     if (step.clockJumpMs !== 0) log.jump(step.clockJumpMs)
     const moved = logStart !== undefined && log.begin(logStart)
     const ofParts: unknown[] = new Array(this.#parts.length)
-    for (const place of places) ofParts[place] = this.#parts[place]!.apply(step)
+    for (const place of places) ofParts[place] = this.#partAt(place).apply(step)
     if (entry.type === EntryType.alteration) log.rule = this.altered ?? this.#rule
     // A gap is skipped before `advance`, which would take it for new records and make the segment look newer.
     if (restore !== undefined) log.nextOffset = restore.offset
@@ -258,7 +262,7 @@ export class PartitionMachine {
       return this.#parts.map((_, place) => place)
     }
     this.#busyPlaces ??= this.#kinds.flatMap(({ entryTypes }, place) =>
-      entryTypes.some(isFrequent) || this.#parts[place]!.byteLength > 0 ? [place] : [],
+      entryTypes.some(isFrequent) || this.#partAt(place).byteLength > 0 ? [place] : [],
     )
     return this.#busyPlaces
   }
@@ -286,14 +290,14 @@ export class PartitionMachine {
       return `entry type ${entry.type} is not valid in a partition`
     }
     let objection = header && wrongStampOf(entry, header, this.#log.nextOffset)
-    for (const place of places) objection ??= this.#parts[place]!.objection(step)
+    for (const place of places) objection ??= this.#partAt(place).objection(step)
     return objection
   }
 
   /** The producer table is left out: its size is bounded, and replicas at feature level 1 do not count it. */
   #stateBytesOf(places: readonly number[]): number {
     let stateBytes = 0
-    for (const place of places) if (place > 0) stateBytes += this.#parts[place]!.byteLength
+    for (const place of places) if (place > 0) stateBytes += this.#partAt(place).byteLength
     return stateBytes
   }
 

@@ -7,6 +7,7 @@
 //       | 65535:uint16 set-row      ; from level 6 on: of the next tally's endings (../cursors/set-rows.ts)
 
 import type { FieldReader, FieldWriter } from '@quorate/protocol'
+import { inBounds, required } from '../../observe/invariants.ts'
 import { unreadable } from '../cursors/cursor-fields.ts'
 import type { Endings } from '../cursors/endings.ts'
 import {
@@ -55,24 +56,28 @@ export function pageOf(deadLetters: readonly IndexedDeadLetter[]): DeadLetterPag
     fields.set([...row, deadLetter.isDecodable ? 1 : 0], at * deadLetterFields)
   }
   const times = deadLetters.map(({ failedMs }) => failedMs)
-  const number = pageNumberOf(deadLetters[0]!.offset)
+  const number = pageNumberOf(required(deadLetters[0], 'a page has a dead letter').offset)
   return { number, fields, oldestMs: Math.min(...times), newestMs: Math.max(...times) }
 }
 
 export function deadLettersOf({ fields }: Pick<DeadLetterPage, 'fields'>): IndexedDeadLetter[] {
   const deadLetters: IndexedDeadLetter[] = []
-  for (let at = 0; at < fields.length; at += deadLetterFields) {
-    deadLetters.push({
-      offset: fields[at]!,
-      groupId: fields[at + 1]!,
-      originPartition: fields[at + 2]!,
-      originOffset: fields[at + 3]!,
-      failedMs: fields[at + 4]!,
-      serial: fields[at + 5]!,
-      isDecodable: fields[at + 6] === 1,
-    })
-  }
+  for (let at = 0; at < fields.length; at += deadLetterFields)
+    deadLetters.push(deadLetterAt(fields, at))
   return deadLetters
+}
+
+/** Returns the dead letter whose fields begin at `at`. */
+export function deadLetterAt(fields: Float64Array, at: number): IndexedDeadLetter {
+  return {
+    offset: inBounds(fields[at]),
+    groupId: inBounds(fields[at + 1]),
+    originPartition: inBounds(fields[at + 2]),
+    originOffset: inBounds(fields[at + 3]),
+    failedMs: inBounds(fields[at + 4]),
+    serial: inBounds(fields[at + 5]),
+    isDecodable: fields[at + 6] === 1,
+  }
 }
 
 /** The counts of the dead letters that came from one partition for one group. */

@@ -6,8 +6,9 @@
 //   page      = count:uint8 *(number:uint64 due:uint64 place)        ; place: change-codec.ts
 //   cancelled = number:uint64 time:uint64
 
+import { QuorateError } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { invariant } from '../../observe/invariants.ts'
+import { inBounds, invariant, required } from '../../observe/invariants.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import type { Rows } from '../tables/table.ts'
 import { placeBytes, readPlace, writePlace } from './change-codec.ts'
@@ -71,7 +72,8 @@ function eachIn(
   page: DelayPage,
   visit: (number: number, dueMs: number, index: number) => void,
 ): void {
-  for (let at = 0; at < page.length; at += width) visit(page[at]!, page[at + 1]!, page[at + 2]!)
+  for (let at = 0; at < page.length; at += width)
+    visit(inBounds(page[at]), inBounds(page[at + 1]), inBounds(page[at + 2]))
 }
 
 function startOf(page: DelayPage, number: number): number {
@@ -82,12 +84,12 @@ function startOf(page: DelayPage, number: number): number {
 
 function recordAt(page: DelayPage, at: number): Delayed {
   return {
-    number: page[at]!,
-    dueMs: page[at + 1]!,
-    index: page[at + 2]!,
-    position: Math.floor(page[at + 3]! / positionScale),
-    byteLength: page[at + 3]! % positionScale,
-    crc: page[at + 4]!,
+    number: inBounds(page[at]),
+    dueMs: inBounds(page[at + 1]),
+    index: inBounds(page[at + 2]),
+    position: Math.floor(inBounds(page[at + 3]) / positionScale),
+    byteLength: inBounds(page[at + 3]) % positionScale,
+    crc: inBounds(page[at + 4]),
   }
 }
 
@@ -107,7 +109,10 @@ const pageFormat: RowFormat<number, DelayPage> = {
     for (let left = fields.uint8(); left > 0; left -= 1) {
       page = pageWith(page, fields.uint64(), fields.uint64(), readPlace(fields))
     }
-    return [pageNumberOf(page[0]!), page]
+    const [first] = page
+    if (first === undefined)
+      throw new QuorateError('QUORATE_STORAGE_DAMAGED', 'checkpoint: empty page of delayed records')
+    return [pageNumberOf(first), page]
   },
 }
 
@@ -258,7 +263,8 @@ export class Delays extends TabledPart<'lastNumber' | 'size' | 'heldBytes'> {
 
   #remove(record: Delayed): void {
     const key = pageNumberOf(record.number)
-    const left = pageWithout(this.#pages.get(key)!, record.number)
+    const page = required(this.#pages.get(key), 'a held record is in a page')
+    const left = pageWithout(page, record.number)
     if (left.length === 0) this.#pages.delete(key)
     else this.#pages.set(key, left)
     this.counters.size -= 1
@@ -270,6 +276,6 @@ export class Delays extends TabledPart<'lastNumber' | 'size' | 'heldBytes'> {
   }
 
   protected sweep(): void {
-    this.#cancelled.delete(this.#cancelled.oldest()!.key)
+    this.#cancelled.delete(required(this.#cancelled.oldest(), 'a row has expired').key)
   }
 }

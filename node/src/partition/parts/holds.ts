@@ -259,10 +259,12 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
       case 'activate':
       case 'discard':
         return this.#handOver(change, step)
-      case 'check':
-        if (this.stateOf(change.id) !== 'open') return `check of ${change.id}, which is not open`
-        this.#held.set(change.id, { ...this.get(change.id)!, checks: change.checks })
+      case 'check': {
+        const hold = this.get(change.id)
+        if (hold === undefined || hold.committed) return `check of ${change.id}, which is not open`
+        this.#held.set(change.id, { ...hold, checks: change.checks })
         return undefined
+      }
       default:
         return undefined
     }

@@ -27,10 +27,10 @@ const RowKind = { counters: 0, stored: 1, delayed: 2, keyOfDelayed: 3 } as const
 const countersBytes = 17
 const keyOfDelayedBytes = 25
 /** The size of each kind of row in a checkpoint. */
-const rowBytes = [countersBytes, keyRowBytes, keyRowBytes, keyOfDelayedBytes]
+const rowBytes = [countersBytes, keyRowBytes, keyRowBytes, keyOfDelayedBytes] as const
 
 /** A row of the checkpoint. Only the counters have no `row`. */
-type SectionRow = readonly [kind: number, row?: LooseRow]
+type SectionRow = readonly [kind: (typeof RowKind)[keyof typeof RowKind], row?: LooseRow]
 
 const restored = new LooseRow()
 
@@ -179,7 +179,7 @@ export class IdempotencyKeys implements Part<void> {
       count: this.size + this.#delayed.size + (hasCounters ? 1 : 0),
       byteLength: this.byteLength + (hasCounters ? countersBytes : 0),
       rows: { [Symbol.iterator]: rows },
-      bytesOf: ([kind]) => rowBytes[kind]!,
+      bytesOf: ([kind]) => rowBytes[kind],
       write: (fields: FieldWriter, [kind, row]) => {
         fields.uint8(kind)
         if (row === undefined) for (const value of counters) fields.uint64(value)

@@ -9,7 +9,7 @@
 import { heldLimits } from '@quorate/protocol'
 import type { KafkaProducerId } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
-import { invariant } from '../../observe/invariants.ts'
+import { invariant, required } from '../../observe/invariants.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import { type Row, Table } from '../tables/table.ts'
 import type { HeldChange } from './held-change.ts'
@@ -130,7 +130,8 @@ export class TransactionalIds extends TabledPart<'isUsed'> {
   /** Returns how the last transaction of an evicted producer's last epoch has ended, if that is still known. */
   evictedOutcome(producer: KafkaProducerId): TransactionalIdState['outcome'] | undefined {
     const found = this.#evicted.get(producer.producerId)
-    return found?.epoch === producer.producerEpoch ? outcomes[found.values[0]!] : undefined
+    if (found?.epoch !== producer.producerEpoch) return undefined
+    return outcomes[required(found.values[0], 'an evicted producer is stored with its outcome')]
   }
 
   /** Returns the row that has been unchanged for longest, if that is at least `idleMs`. */

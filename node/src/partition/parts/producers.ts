@@ -19,6 +19,7 @@ import {
   readBatchHeader,
 } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
+import { required } from '../../observe/invariants.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import { type Row, type Rows, Table } from '../tables/table.ts'
 import { TableLayer } from '../tables/table-layer.ts'
@@ -270,7 +271,8 @@ export class ProducerTable implements Part<number> {
     kept.push(batch)
     // `judge` admits a new producer to a full table only if the oldest one may be evicted.
     const isFull = known === undefined && this.#producers.size >= this.#limits.producersMax
-    if (isFull) this.#producers.delete(this.#producers.oldest()!.key)
+    if (isFull)
+      this.#producers.delete(required(this.#producers.oldest(), 'a full table has a row').key)
     this.#producers.set(producerId, {
       epoch: producerEpoch,
       accepted: first + count,

@@ -12,6 +12,7 @@ import {
   writeReceipt,
 } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
+import { required } from '../../observe/invariants.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import type { HeldChange } from './held-change.ts'
 import type { ChangeStep, PartKind } from './part.ts'
@@ -96,6 +97,6 @@ export class Receipts extends TabledPart {
   }
 
   protected sweep(): void {
-    this.#byProducer.delete(this.#byProducer.oldest()!.key)
+    this.#byProducer.delete(required(this.#byProducer.oldest(), 'a row has expired').key)
   }
 }

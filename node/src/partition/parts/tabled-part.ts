@@ -4,6 +4,7 @@
 //
 //   row = table:uint8(from 1) key-and-value | 0:uint8 jumps:uint64 *counter:uint64
 import { type FieldReader, type FieldWriter, QuorateError } from '@quorate/protocol'
+import { inBounds, required } from '../../observe/invariants.ts'
 import { PackedTable, type RowPacking } from '../tables/packed-table.ts'
 import { type Row, type Rows, Table } from '../tables/table.ts'
 import { type LayeredTable, TableLayer } from '../tables/table-layer.ts'
@@ -68,7 +69,10 @@ export abstract class TabledPart<Counter extends string = never> implements Part
 
   /** Declares a table. Checkpoints number the tables in call order, so never reorder the calls. */
   protected table<Key, Value>(format: RowFormat<Key, Value>): Rows<Key, Value> {
-    const below = this.#below && this.#below.#tables[this.#tables.length]!.table
+    const below =
+      this.#below &&
+      required(this.#below.#tables[this.#tables.length], 'a layer declares the tables of its part')
+        .table
     const bytesOf = rowSizerOf(format)
     const table: OwnTable['table'] =
       below ?? (format.packing ? new PackedTable(format.packing, bytesOf) : new Table(bytesOf))
@@ -114,11 +118,11 @@ export abstract class TabledPart<Counter extends string = never> implements Part
       count: tables.reduce((sum, { table }) => sum + table.size, counterBytes > 0 ? 1 : 0),
       byteLength: this.byteLength + counterBytes,
       rows: { [Symbol.iterator]: rows },
-      bytesOf: ([at, row]) => (row ? tables[at]!.table.bytesOf(row.value) : counterBytes),
+      bytesOf: ([at, row]) => (row ? inBounds(tables[at]).table.bytesOf(row.value) : counterBytes),
       write: (fields, [at, row]) => {
         fields.uint8(at + 1)
         if (row === undefined) for (const value of counters) fields.uint64(value)
-        else tables[at]!.format.write(fields, row.key, row.value)
+        else inBounds(tables[at]).format.write(fields, row.key, row.value)
       },
     }
   }

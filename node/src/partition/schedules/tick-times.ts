@@ -1,6 +1,7 @@
 // Computes the times at which a schedule ticks, and which overdue ticks are written or skipped. Only leaders call it, and
 // the log stores the results, so replicas with different time zone data cannot diverge.
 import { lastTimeMs, type Recurrence, recurrenceOf } from '@quorate/protocol/private'
+import { oldestKey } from '../../observe/invariants.ts'
 import { type CronTimes, cronTimes } from './croner.io.ts'
 
 /** The maximum number of overdue ticks that a schedule writes. Older ones are skipped. */
@@ -134,7 +135,7 @@ function cached({ cron, timeZone }: Extract<Recurrence, { cron: string }>): Cron
   }
   expressions.delete(key)
   expressions.set(key, times)
-  if (expressions.size > cachedExpressionsMax) expressions.delete(expressions.keys().next().value!)
+  if (expressions.size > cachedExpressionsMax) expressions.delete(oldestKey(expressions))
   return times
 }
 

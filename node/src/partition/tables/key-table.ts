@@ -1,7 +1,7 @@
 // Stores idempotency keys with their first sends outside the heap, in the order in which they were last set. It does
 // the job of table.ts in a seventh of the memory, and table-layer.ts works on both. The rows are in pages (key-page.ts),
 // and key-index.ts finds them. Every step touches only a few pages, so none takes longer in a larger table.
-import { invariant } from '../../observe/invariants.ts'
+import { inBounds, invariant, required } from '../../observe/invariants.ts'
 import { firstThat } from './first-that.ts'
 import { addressOf, KeyIndex, type RowAddress, slotOf } from './key-index.ts'
 import { type KeyedSend, KeyPage, LooseRow, pageRows } from './key-page.ts'
@@ -68,9 +68,8 @@ export class KeyTable implements LayeredTable<string, KeyedSend> {
 
   get(key: string): KeyedSend | undefined {
     const address = this.#find(key)
-    return address === 0
-      ? undefined
-      : this.#index!.pageOf(address).load(slotOf(address), loose).value
+    if (address === 0) return undefined
+    return this.#usedIndex.pageOf(address).load(slotOf(address), loose).value
   }
 
   set(key: string, send: KeyedSend): void {
@@ -113,13 +112,11 @@ export class KeyTable implements LayeredTable<string, KeyedSend> {
 
   /** Deletes up to `rowsMax` rows, oldest first, and stops at the first whose `timeMs` is after `throughMs`. */
   deleteOldest(rowsMax: number, throughMs: number): void {
-    for (
-      let left = rowsMax;
-      left > 0 && this.size > 0 && this.oldestTimeMs! <= throughMs;
-      left -= 1
-    ) {
+    for (let left = rowsMax; left > 0; left -= 1) {
+      const page = this.#pages[0]
+      if (page === undefined || page.timeMsAt(this.#oldestIn(page)) > throughMs) break
       this.#changes += 1
-      this.#remove(addressOf(this.#pages[0]!, this.#findOldest()))
+      this.#remove(addressOf(page, this.#oldestSlot))
     }
     this.#trim()
   }
@@ -134,7 +131,8 @@ export class KeyTable implements LayeredTable<string, KeyedSend> {
 
   /** The `timeMs` of the oldest row, or undefined if the table is empty. */
   get oldestTimeMs(): number | undefined {
-    return this.#pages[0]?.timeMsAt(this.#findOldest())
+    const page = this.#pages[0]
+    return page?.timeMsAt(this.#oldestIn(page))
   }
 
   /** The `timeMs` of the newest row, or undefined if the table is empty. */
@@ -161,7 +159,7 @@ export class KeyTable implements LayeredTable<string, KeyedSend> {
     const pages = this.#pages
     const first = firstThat(pages, (page) => page.orderAt(page.length - 1) >= order)
     for (let at = first; at < pages.length; at += 1) {
-      const page = pages[at]!
+      const page = inBounds(pages[at])
       for (let slot = page.slotFrom(order); slot < page.length; slot += 1) {
         if (!page.isLive(slot)) continue
         const { key, value } = page.load(slot, loose)
@@ -194,8 +192,13 @@ export class KeyTable implements LayeredTable<string, KeyedSend> {
     return this.#index.find(loose.hashes)
   }
 
-  #findOldest(): number {
-    while (!this.#pages[0]!.isLive(this.#oldestSlot)) this.#oldestSlot += 1
+  get #usedIndex(): KeyIndex {
+    return required(this.#index, 'a table with rows has an index')
+  }
+
+  /** Advances `#oldestSlot` to the first live row of `first`, which must be the first page, and returns it. */
+  #oldestIn(first: KeyPage): number {
+    while (!first.isLive(this.#oldestSlot)) this.#oldestSlot += 1
     return this.#oldestSlot
   }
 
@@ -215,11 +218,11 @@ export class KeyTable implements LayeredTable<string, KeyedSend> {
   }
 
   #newPage(capacity: number): KeyPage {
-    return this.#index!.addPage((id) => new KeyPage(id, capacity, this.#isOrderedByNumber))
+    return this.#usedIndex.addPage((id) => new KeyPage(id, capacity, this.#isOrderedByNumber))
   }
 
   #remove(address: RowAddress): void {
-    const index = this.#index!
+    const index = this.#usedIndex
     const page = index.pageOf(address)
     index.unlink(address)
     page.delete(slotOf(address))
@@ -250,19 +253,19 @@ export class KeyTable implements LayeredTable<string, KeyedSend> {
 
   /** Replaces a page and its small neighbours with a new page of their live rows. Frozen views keep the old pages. */
   #compact(at: number): void {
-    const [pages, index] = [this.#pages, this.#index!]
-    let [first, end, live] = [at, at + 1, pages[at]!.live]
-    const fits = (page: KeyPage | undefined): boolean =>
+    const [pages, index] = [this.#pages, this.#usedIndex]
+    let [first, end, live] = [at, at + 1, inBounds(pages[at]).live]
+    const fits = (page: KeyPage | undefined): page is KeyPage =>
       page !== undefined && live + page.live <= mergedRowsMax
-    while (fits(pages[first - 1])) live += pages[--first]!.live
-    while (fits(pages[end])) live += pages[end++]!.live
-    const merged = live === 0 ? [] : [this.#newPage(live)]
-    for (const old of pages.splice(first, end - first, ...merged)) {
-      for (let slot = 0; slot < old.length; slot += 1) {
+    for (let page = pages[first - 1]; fits(page); page = pages[--first - 1]) live += page.live
+    for (let page = pages[end]; fits(page); page = pages[++end]) live += page.live
+    const merged = live === 0 ? undefined : this.#newPage(live)
+    for (const old of pages.splice(first, end - first, ...(merged ? [merged] : []))) {
+      for (let slot = 0; merged !== undefined && slot < old.length; slot += 1) {
         if (!old.isLive(slot)) continue
         index.unlink(addressOf(old, slot))
-        const moved = merged[0]!.append(old.load(slot, loose), old.orderAt(slot))
-        index.link(addressOf(merged[0]!, moved))
+        const moved = merged.append(old.load(slot, loose), old.orderAt(slot))
+        index.link(addressOf(merged, moved))
       }
       this.#deleted -= old.deleted
       index.removePage(old)
@@ -292,7 +295,8 @@ export class KeyLayer extends TableLayer<string, KeyedSend> {
 
   /** See `KeyTable.deleteOldest`. */
   deleteOldest(rowsMax: number, throughMs: number): void {
-    if (this.size === 0 || this.oldestTimeMs! > throughMs) return
+    if (this.size === 0) return
+    if (required(this.oldestTimeMs, 'a layer with rows has an oldest one') > throughMs) return
     this.#oldest = undefined
     this.deleteDue(rowsMax, ({ timeMs }) => timeMs <= throughMs)
   }

@@ -1,23 +1,25 @@
 // Stores columns of integers in as few bits as their ranges need. Each column has a base and a width, and holds its
 // values as distances from the base ("frame of reference" encoding). Neighbouring rows of a log have similar times and
 // offsets, so most columns need only one or two bytes. key-page.ts keeps the numbers of its rows here.
-import { invariant } from '../../observe/invariants.ts'
+import { inBounds, invariant, required } from '../../observe/invariants.ts'
+
+interface PackedColumn {
+  /** The smallest value that the column can hold. */
+  base: number
+  /** The bits that the column takes per row. Invariant: `base <= value < base + 2 ** width` for all of its values. */
+  width: number
+  /** The byte at which the column starts. */
+  start: number
+}
 
 export class PackedColumns {
-  /** The smallest value that each column can hold. */
-  readonly #bases: number[]
-  /** The bits that each column takes per row. Invariant: `base <= value < base + 2 ** width` for all of its values. */
-  readonly #widths: number[]
-  /** The byte at which each column starts. */
-  readonly #starts: number[]
+  readonly #columns: readonly PackedColumn[]
   #bytes = new Uint8Array(0)
   #capacity: number
   #length = 0
 
   constructor(columns: number, capacity: number) {
-    this.#bases = new Array<number>(columns).fill(0)
-    this.#widths = new Array<number>(columns).fill(0)
-    this.#starts = new Array<number>(columns).fill(0)
+    this.#columns = Array.from({ length: columns }, () => ({ base: 0, width: 0, start: 0 }))
     this.#capacity = capacity
   }
 
@@ -26,75 +28,73 @@ export class PackedColumns {
   }
 
   get(row: number, column: number): number {
-    const width = this.#widths[column]!
-    const bit = 8 * this.#starts[column]! + row * width
-    return this.#bases[column]! + readBits(this.#bytes, bit, width)
+    const { base, width, start } = inBounds(this.#columns[column])
+    return base + readBits(this.#bytes, 8 * start + row * width, width)
   }
 
   /** Appends a row, which must fit the capacity. Its values must be safe integers that are not negative. */
   push(values: ArrayLike<number>): void {
     invariant(this.#length < this.#capacity, 'packed columns have room for a row')
-    for (let column = 0; column < values.length; column += 1) {
-      const value = values[column]!
+    let at = 0
+    for (const column of this.#columns) {
+      const value = required(values[at++], 'a row has a value for each column')
       invariant(value >= 0 && Number.isSafeInteger(value), 'a packed value is a natural number')
-      if (this.#length === 0) this.#bases[column] = value
-      const distance = value - this.#bases[column]!
-      if (distance < 0 || distance >= powersOfTwo[this.#widths[column]!]!)
-        this.#widen(column, value)
+      if (this.#length === 0) column.base = value
+      if (!fits(column, value)) this.#widen(column, value)
     }
-    for (let column = 0; column < values.length; column += 1)
-      this.#put(this.#length, column, values[column]!)
+    at = 0
+    for (const column of this.#columns) this.#put(this.#length, column, inBounds(values[at++]))
     this.#length += 1
   }
 
   /** Raises the capacity to this many rows. */
   grow(capacity: number): void {
     this.#capacity = capacity
-    this.#reallocate(-1)
+    this.#reallocate()
   }
 
-  #put(row: number, column: number, value: number): void {
-    const width = this.#widths[column]!
-    const bit = 8 * this.#starts[column]! + row * width
-    writeBits(this.#bytes, bit, width, value - this.#bases[column]!)
+  #put(row: number, { base, width, start }: PackedColumn, value: number): void {
+    writeBits(this.#bytes, 8 * start + row * width, width, value - base)
   }
 
   /** Doubles a column's range towards `value` until it fits. A column is therefore rewritten at most 53 times. */
-  #widen(column: number, value: number): void {
+  #widen(column: PackedColumn, value: number): void {
     const bytes = this.#bytes
-    const oldBase = this.#bases[column]!
-    const oldWidth = this.#widths[column]!
-    const oldBit = 8 * this.#starts[column]!
-    let base = oldBase
-    let width = oldWidth
-    for (; value < base || value - base >= powersOfTwo[width]!; width += 1)
-      if (value < base) base = Math.max(0, base - powersOfTwo[width]!)
-    this.#bases[column] = base
-    this.#widths[column] = width
+    const { base, width, start } = column
+    for (; !fits(column, value); column.width += 1)
+      if (value < column.base) column.base = Math.max(0, column.base - powerOfTwo(column.width))
     this.#reallocate(column)
     for (let row = 0; row < this.#length; row += 1)
-      this.#put(row, column, oldBase + readBits(bytes, oldBit + row * oldWidth, oldWidth))
+      this.#put(row, column, base + readBits(bytes, 8 * start + row * width, width))
   }
 
   /** Moves the columns into a buffer that fits their widths and the capacity. The column `skipped` is left empty. */
-  #reallocate(skipped: number): void {
+  #reallocate(skipped?: PackedColumn): void {
     const old = this.#bytes
     const bytesOf = (rows: number, width: number): number => Math.ceil((rows * width) / 8)
     this.#bytes = new Uint8Array(
-      this.#widths.reduce((sum, width) => sum + bytesOf(this.#capacity, width), 0),
+      this.#columns.reduce((sum, { width }) => sum + bytesOf(this.#capacity, width), 0),
     )
     let start = 0
-    for (const [column, width] of this.#widths.entries()) {
-      const from = this.#starts[column]!
+    for (const column of this.#columns) {
+      const { width, start: from } = column
       if (column !== skipped && width > 0)
         this.#bytes.set(old.subarray(from, from + bytesOf(this.#length, width)), start)
-      this.#starts[column] = start
+      column.start = start
       start += bytesOf(this.#capacity, width)
     }
   }
 }
 
 const powersOfTwo = Float64Array.from({ length: 55 }, (_, exponent) => 2 ** exponent)
+
+function powerOfTwo(exponent: number): number {
+  return inBounds(powersOfTwo[exponent])
+}
+
+function fits({ base, width }: PackedColumn, value: number): boolean {
+  return value >= base && value - base < powerOfTwo(width)
+}
 
 // These two functions multiply and divide where a shift would do, because JavaScript shifts only 32 bits.
 
@@ -103,7 +103,8 @@ function readBits(bytes: Uint8Array, bit: number, width: number): number {
   for (let done = 0; done < width; ) {
     const shift = (bit + done) & 7
     const taken = Math.min(8 - shift, width - done)
-    value += ((bytes[(bit + done) >>> 3]! >>> shift) & ((1 << taken) - 1)) * powersOfTwo[done]!
+    value +=
+      ((inBounds(bytes[(bit + done) >>> 3]) >>> shift) & ((1 << taken) - 1)) * powerOfTwo(done)
     done += taken
   }
   return value
@@ -113,7 +114,8 @@ function readBits(bytes: Uint8Array, bit: number, width: number): number {
 function writeBits(bytes: Uint8Array, bit: number, width: number, value: number): void {
   for (let done = 0; done < width; ) {
     const shift = (bit + done) & 7
-    bytes[(bit + done) >>> 3]! |= ((value / powersOfTwo[done]!) & 0xff) << shift
+    const at = (bit + done) >>> 3
+    bytes[at] = inBounds(bytes[at]) | (((value / powerOfTwo(done)) & 0xff) << shift)
     done += 8 - shift
   }
 }

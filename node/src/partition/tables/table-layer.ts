@@ -1,6 +1,8 @@
 // A view of a table as it is at the end of the log: the changes of unapplied entries, layered over
 // the applied rows. The underlying table later makes the same changes in the same order, and the
 // layer then forgets them. Its size therefore depends only on the uncommitted entries.
+
+import { invariant, required } from '../../observe/invariants.ts'
 import type { Row, Rows } from './table.ts'
 
 /** What a layer needs from the table below it. A row's `began` may be any number that rises from row to row. */
@@ -101,7 +103,10 @@ export class TableLayer<Key, Value> implements Rows<Key, Value> {
   #oldestAhead(): Row<Key, Value> | undefined {
     const from = Math.max(this.#aheadFrom, this.#forgotten + 1)
     for (let began = from; began <= this.#changes; began += 1) {
-      const change = this.#ahead.get(began)!
+      const change = required(
+        this.#ahead.get(began),
+        'a layer keeps each change until it is applied',
+      )
       const { key, value } = change
       if (value !== undefined && this.#latest.get(key) === change) return { key, value, began }
     }
@@ -130,7 +135,8 @@ export class TableLayer<Key, Value> implements Rows<Key, Value> {
     if (applied > this.#changes) throw new Error('a table has overtaken its layer')
     while (this.#forgotten < applied) {
       this.#forgotten += 1
-      const change = this.#ahead.get(this.#forgotten)!
+      const change = this.#ahead.get(this.#forgotten)
+      invariant(change !== undefined, 'a layer keeps each change until it is applied')
       this.#ahead.delete(change.began)
       if (this.#latest.get(change.key) === change) this.#latest.delete(change.key)
     }

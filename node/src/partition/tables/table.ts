@@ -2,6 +2,8 @@
 // set. Rows are never copied: admission uses a layer over the table (table-layer.ts), and a
 // checkpoint uses a frozen view. Both work because a row's value is immutable, and each row records
 // the numbers of the changes that created and ended it.
+
+import { inBounds, required } from '../../observe/invariants.ts'
 import { firstThat } from './first-that.ts'
 
 /** The operations on a part's rows, which both a table and a layer provide. */
@@ -113,9 +115,10 @@ export class Table<Key, Value> implements Rows<Key, Value> {
   /** Returns the oldest live row that was set by this change or a later one. */
   firstFrom(change: number): Row<Key, Value> | undefined {
     for (let page = this.#pageFrom(change); page < this.#pages.length; page += 1) {
-      const { rows } = this.#pages[page]!
+      const { rows } = inBounds(this.#pages[page])
       for (let at = firstThat(rows, ({ began }) => began >= change); at < rows.length; at += 1) {
-        if (rows[at]!.ended === 0) return rows[at]
+        const row = inBounds(rows[at])
+        if (row.ended === 0) return row
       }
     }
     return undefined
@@ -137,14 +140,14 @@ export class Table<Key, Value> implements Rows<Key, Value> {
   }
 
   #pageFrom(change: number): number {
-    return firstThat(this.#pages, ({ rows }) => rows[rows.length - 1]!.began >= change)
+    return firstThat(this.#pages, ({ rows }) => inBounds(rows[rows.length - 1]).began >= change)
   }
 
   #end(row: KeptRow<Key, Value>): void {
     row.ended = this.#changes
     this.#byteLength -= this.bytesOf(row.value)
     const at = this.#pageFrom(row.began)
-    const page = this.#pages[at]!
+    const page = required(this.#pages[at], 'a live row is in a page')
     page.held -= 1
     if (page.held * 2 < page.rows.length) this.#compact(at)
   }
@@ -155,13 +158,13 @@ export class Table<Key, Value> implements Rows<Key, Value> {
    */
   #compact(at: number): void {
     const pages = this.#pages
-    const isSmall = (page: number): boolean =>
-      page in pages && pages[page]!.held * 4 <= this.#pageRows
-    const first = isSmall(at - 1) ? at - 1 : at
-    const last = isSmall(at + 1) ? at + 1 : at
+    const isSmall = (page: Page<Key, Value> | undefined): boolean =>
+      page !== undefined && page.held * 4 <= this.#pageRows
+    const first = at > 0 && isSmall(pages[at - 1]) ? at - 1 : at
+    const last = isSmall(pages[at + 1]) ? at + 1 : at
     const rows: KeptRow<Key, Value>[] = []
-    for (let page = first; page <= last; page += 1) {
-      for (const row of pages[page]!.rows) if (row.ended === 0) rows.push(row)
+    for (const page of pages.slice(first, last + 1)) {
+      for (const row of page.rows) if (row.ended === 0) rows.push(row)
     }
     if (rows.length === 0) pages.splice(first, last - first + 1)
     else pages.splice(first, last - first + 1, { rows, held: rows.length })
