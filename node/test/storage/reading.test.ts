@@ -5,6 +5,7 @@ import type { LogPoint } from '@quorate/raft'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
 import type { TimedOffset } from '../../src/storage/log/log-view.ts'
+import { walPath } from '../../src/storage/log-files/wal-file.ts'
 import type { ReadFrom } from '../../src/storage/storage.ts'
 import { folder, makeMark, makeRecords, metadata, TestNode } from './harness.ts'
 
@@ -389,4 +390,22 @@ test('entries of single small records leave memory as soon as they take what is 
   expect(200 - node.log().base.index).toBeLessThanOrEqual(64)
   expect(node.storage.metrics().cachedBytes).toBeGreaterThan(cacheBytesMax / 2)
   expect(node.storage.metrics().pendingBytes).toBe(0)
+})
+
+test('a read that begins in the WAL does not lose an entry in memory whose WAL copy is damaged', () => {
+  const node = new TestNode('damaged-copy', { cacheBytesMax: 1 }).open()
+  const entries = node.append(Array(12).fill(300), 1)
+  node.log().commit(8)
+  expect(node.log().base.index).toBe(8)
+  const afterNinth = entries.slice(0, 9).reduce((sum, { sizeBytes }) => sum + sizeBytes, 2 * 4096)
+  const flip = { kind: 'flip', path: walPath(folder, 1), at: afterNinth + 200 } as const
+  expect(node.disk.damage.apply(flip)).toBeDefined()
+
+  expect(read(node, { index: 3 }, 12, 100_000)[0]).toBeUndefined()
+  expect(node.log().holes()).toEqual([])
+  expect(node.log().entriesFrom(9)).toEqual(entries.slice(8))
+
+  node.log().commit(12)
+  expect(read(node, { index: 9 }, 12, 100_000)[0]?.code).toBe('QUORATE_STORAGE_DAMAGED')
+  expect(node.log().holes()).toMatchObject([{ firstIndex: 10, lastIndex: 10 }])
 })

@@ -210,8 +210,13 @@ export class LogReader {
     const scanned: ScanDone = (damage, previous, entries) => {
       file.readers -= 1
       ended()
+      if (damage !== undefined && damage.before.index + 1 >= log.cachedFrom) {
+        // That entry is in memory, and may not even be written yet. It must not become a hole, so stop before it.
+        this.read(log, { index: first.index }, { ...limit, index: damage.before.index }, done)
+        return
+      }
       if (damage !== undefined) foundInWal(log, damage)
-      done(damage === undefined ? undefined : damage.error, previous, entries)
+      done(damage?.error, previous, entries)
     }
     if (lastAdjacent === ranges.length - 1) this.#scanFile(file.file, scan, scanned)
     else {
