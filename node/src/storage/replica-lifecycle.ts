@@ -24,6 +24,7 @@ import { logBeginMark } from './log/log-view.ts'
 import { PersistOrder, PersistStep, type Replica } from './replica.ts'
 import { ShardLogState } from './shard-log/shard-log.ts'
 import type { StorageParts } from './storage-parts.ts'
+import { queueForWal } from './wal-feed.ts'
 
 export class ReplicaLifecycle {
   readonly #parts: StorageParts
@@ -145,22 +146,7 @@ export class ReplicaLifecycle {
           this.#trash(replicaName(log), log.folder)
         })
       },
-      () => {
-        this.#parts.wal.reply({
-          type: 'append',
-          request: {
-            shard: log.shard,
-            replicaId,
-            log,
-            drop: true,
-            copied: false,
-            truncateAfter: undefined,
-            cut: [],
-            entries: [],
-            written: () => order.settle(step),
-          },
-        })
-      },
+      () => queueForWal(this.#parts, log, { drop: true }, () => order.settle(step)),
       true,
     )
     order.add(step)

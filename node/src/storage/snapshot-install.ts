@@ -11,10 +11,9 @@ import type { LogMark } from './log/log-view.ts'
 import type { Segment } from './log-files/segment.ts'
 import { PersistStep, type Replica } from './replica.ts'
 import type { ShardLogState } from './shard-log/shard-log.ts'
-import type { TailRecord } from './shard-log/tail.ts'
 import type { InstalledSnapshot, PersistRequest, StorageDone } from './storage.ts'
 import type { StorageParts } from './storage-parts.ts'
-import { feedWal } from './wal-feed.ts'
+import { feedWal, queueForWal } from './wal-feed.ts'
 
 export interface InstallOwner {
   readonly checkpoints: CheckpointStore
@@ -54,7 +53,7 @@ export function installSnapshot(
   }
   const enterWal = (): void => {
     const isAll = entries.length === 0
-    feedReset(parts, log, mark, cut, () => {
+    queueForWal(parts, log, { reset: mark, cut }, () => {
       forgetOld(parts, log, mark, gone, () => {
         if (log.epoch !== epoch) return
         log.oldStartIndex = undefined
@@ -83,30 +82,6 @@ export function installSnapshot(
 
 function isDiskFull(error: Error): boolean {
   return 'code' in error && error.code === 'QUORATE_DISK_FULL'
-}
-
-function feedReset(
-  parts: StorageParts,
-  log: ShardLogState,
-  mark: LogMark,
-  cut: readonly TailRecord[],
-  written: () => void,
-): void {
-  parts.wal.reply({
-    type: 'append',
-    request: {
-      shard: log.shard,
-      replicaId: log.replicaId,
-      log,
-      drop: false,
-      reset: mark,
-      copied: false,
-      truncateAfter: undefined,
-      cut,
-      entries: [],
-      written,
-    },
-  })
 }
 
 /**

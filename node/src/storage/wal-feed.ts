@@ -7,7 +7,7 @@ import { splitMissing } from './log/missing-entry.ts'
 import type { ShardLogState } from './shard-log/shard-log.ts'
 import type { TailRecord } from './shard-log/tail.ts'
 import type { StorageParts } from './storage-parts.ts'
-import { splitEntries } from './wal/wal.ts'
+import { splitEntries, type WalRequest } from './wal/wal.ts'
 
 export interface WalEntries {
   readonly truncateAfter: number | undefined
@@ -34,21 +34,29 @@ export function feedWal(
   for (const entries of runs) {
     number += 1
     const isFirst = number === 1
-    parts.wal.reply({
-      type: 'append',
-      request: {
-        shard: log.shard,
-        replicaId: log.replicaId,
-        log,
-        drop: false,
-        copied: work.copied,
-        truncateAfter: isFirst ? work.truncateAfter : undefined,
-        cut: isFirst ? work.cut : [],
-        entries,
-        written: number === runs.length ? written : ignore,
-      },
-    })
+    const part = {
+      truncateAfter: isFirst ? work.truncateAfter : undefined,
+      cut: isFirst ? work.cut : [],
+      entries,
+      copied: work.copied,
+    }
+    queueForWal(parts, log, part, number === runs.length ? written : ignore)
   }
+}
+
+/** Queues one request, which must fit into a batch, and calls `written` once it is on disk. */
+export function queueForWal(
+  parts: StorageParts,
+  log: ShardLogState,
+  change: Partial<WalEntries & Pick<WalRequest, 'drop' | 'reset'>>,
+  written: () => void,
+): void {
+  const { drop = false, reset, copied = false, truncateAfter, cut = [], entries = [] } = change
+  const { shard, replicaId } = log
+  parts.wal.reply({
+    type: 'append',
+    request: { shard, replicaId, log, drop, reset, copied, truncateAfter, cut, entries, written },
+  })
 }
 
 /**
@@ -71,24 +79,11 @@ export function copyForward(
   for (const entry of entries) parts.walActor.metrics.pendingBytes += entry.sizeBytes
   const runs = splitMissing(entries).flatMap((run) => splitEntries(run, partBytes(parts)))
   for (const run of runs) {
-    parts.wal.reply({
-      type: 'append',
-      request: {
-        shard: log.shard,
-        replicaId: log.replicaId,
-        log,
-        drop: false,
-        copied: true,
-        truncateAfter: undefined,
-        cut: [],
-        entries: run,
-        // Once the copies are on disk, the old WAL file may no longer be needed, and the entries in
-        // the next oldest file may be due for copying.
-        written: () => {
-          parts.wal.reply({ type: 'release' })
-          parts.segments.reply({ type: 'work' })
-        },
-      },
+    queueForWal(parts, log, { entries: run, copied: true }, () => {
+      // Once the copies are on disk, the old WAL file may no longer be needed, and the entries in
+      // the next oldest file may be due for copying.
+      parts.wal.reply({ type: 'release' })
+      parts.segments.reply({ type: 'work' })
     })
   }
 }

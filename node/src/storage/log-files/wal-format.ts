@@ -101,14 +101,7 @@ export interface PreviousBatch {
   readonly records: readonly DirectoryRecord[]
 }
 
-export interface BatchDirectory {
-  readonly kind: BatchKind
-  readonly fileNumber: number
-  readonly batchNumber: number
-  /** The size of the payload, without padding. */
-  readonly payloadBytes: number
-  readonly records: readonly DirectoryRecord[]
-  readonly previous: PreviousBatch
+export interface BatchDirectory extends DirectoryFields {
   /** The CRC of the directory. It covers the entries' chain hashes, so it identifies the batch. */
   readonly crc: number
   /** The size of the whole batch: its directory blocks and its padded payload. */
@@ -165,6 +158,7 @@ export interface DirectoryFields {
   readonly kind: BatchKind
   readonly fileNumber: number
   readonly batchNumber: number
+  /** The size of the payload, without padding. */
   readonly payloadBytes: number
   readonly records: readonly DirectoryRecord[]
   readonly previous: PreviousBatch
