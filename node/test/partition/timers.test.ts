@@ -231,3 +231,11 @@ describe('the rows of names', () => {
     expect(check(copyRows(one, timers.create(), 2))).toThrow('lead to each other')
   })
 })
+
+test('a checkpoint with an empty page of delayed records is refused as damaged', () => {
+  const [pagesTable, recordCount] = [1, 0]
+  const row = new FieldReader(Uint8Array.of(pagesTable, recordCount))
+  expect(() => delays.create().restore(row)).toThrow(
+    expect.objectContaining({ code: 'QUORATE_STORAGE_DAMAGED' }),
+  )
+})
