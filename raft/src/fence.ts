@@ -44,6 +44,7 @@ export interface Fence {
  */
 export function noteTail<Entry extends RaftEntry>(
   raft: Raft<Entry>,
+  leadership: Leadership,
   progress: Progress,
   reply: AppendReply | HeartbeatReply,
 ): boolean {
@@ -53,7 +54,7 @@ export function noteTail<Entry extends RaftEntry>(
     putUp(raft, progress, 0)
     // The peer may have caught up since it sent this reply. Check the fence now, because no further
     // acknowledgement may arrive to trigger the check.
-    passFences(raft, raft.leadership!)
+    passFences(raft, leadership)
   } else if (!reply.recovering && fence.passed) {
     progress.fence = undefined
     progress.heardMs = raft.nowMs

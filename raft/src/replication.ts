@@ -182,7 +182,7 @@ function heard<Entry extends RaftEntry>(
 ): Progress | undefined {
   const saysTail = reply.type !== 'snapshot-reply'
   if (saysTail) progress.isReplaying = reply.replaying === true
-  if (saysTail && noteTail(raft, progress, reply)) advanceCommit(raft, leadership)
+  if (saysTail && noteTail(raft, leadership, progress, reply)) advanceCommit(raft, leadership)
   return raft.leadership === leadership ? progress : undefined
 }
 
