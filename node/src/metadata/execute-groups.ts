@@ -1,6 +1,7 @@
 // Applies the commands that change consumer groups. The functions modify the given state and do no IO. They know
 // nothing about a group's members or positions, which the leaders of the partitions keep.
 
+import { required } from '../observe/invariants.ts'
 import type { GroupCommand, OrderGroup, ReviewSettings, ShareRate } from './commands.ts'
 import { executeJoin } from './execute-join.ts'
 import { closeOrDelete } from './execute-topics.ts'
@@ -97,7 +98,7 @@ function review(
   groups.setRecord(record)
   // The members of a pattern consume all topics that match it, so what was observed at this topic also applies to the
   // pattern's own history.
-  let group = groups.all.get(name)!
+  let group = required(groups.all.get(name), 'a group outlives its records')
   for (const { pattern, settings } of group.consumed) {
     const ofPattern = settings && historyOfPattern(history, pattern)
     if (ofPattern) group = withSettings(group, pattern, { ...settings, history: ofPattern })

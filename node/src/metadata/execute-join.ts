@@ -58,7 +58,7 @@ export function joinWithoutChange(state: MetadataState, wish: JoinWish): Executi
   }
   const known = keepSettings ? [] : recordsToSet(state, wish)
   const otherOrder = known.find(({ orderBy }) => orderBy !== settings.orderBy)
-  if (otherOrder) return mismatch(otherOrder, state.topics.get(otherOrder.topicId)!, settings)
+  if (otherOrder) return mismatch(otherOrder, state.topicOf(otherOrder), settings)
   if (group === undefined || !hasConsumed(group, pattern)) return undefined
   if (topicId !== undefined && state.groups.recordOf(name, topicId) === undefined) return undefined
   const isDone =

@@ -98,7 +98,7 @@ export function addNode(state: MetadataState, command: AddNode, entry: CommandPo
   if (known?.incarnation === incarnation) {
     // A leaving node may have lost its metadata replica already, and it must not get a new one.
     if (known.leaving) return refused('QUORATE_NODE_LEAVING', nodeId)
-    return { reply: { replicaId: metadataPlaceOf(state, nodeId)!.replicaId } }
+    return { reply: { replicaId: placeOfStaying(state, nodeId).replicaId } }
   }
   if (known !== undefined) return refused('QUORATE_NODE_EXISTS', nodeId)
   if (state.nodes.size >= limits.nodesMax) {
@@ -121,6 +121,10 @@ export function addNode(state: MetadataState, command: AddNode, entry: CommandPo
 export function metadataPlaceOf(state: MetadataState, nodeId: string): ReplicaPlace | undefined {
   const { voters, learners } = state.metadataPlaces
   return [...voters, ...learners].find((place) => place.nodeId === nodeId)
+}
+
+function placeOfStaying(state: MetadataState, nodeId: string): ReplicaPlace {
+  return required(metadataPlaceOf(state, nodeId), 'a node has a metadata replica until it leaves')
 }
 
 /**
@@ -147,7 +151,7 @@ export function replaceNode(
   if (known === undefined) return refused('QUORATE_UNKNOWN_NODE', nodeId)
   if (known.leaving) return refused('QUORATE_NODE_LEAVING', nodeId)
   if (known.incarnation === incarnation) {
-    return { reply: { replicaId: metadataPlaceOf(state, nodeId)!.replicaId } }
+    return { reply: { replicaId: placeOfStaying(state, nodeId).replicaId } }
   }
   checkFirstId(state, firstReplicaId, entry)
   const count = replicaCountOf(state, nodeId)
@@ -178,7 +182,7 @@ export function replaceMetadataPlace(
   { index }: CommandPosition,
 ): void {
   const { voters, learners, removing } = state.metadataPlaces
-  const old = metadataPlaceOf(state, nodeId)!
+  const old = placeOfStaying(state, nodeId)
   const left = [...removing, old]
   const replaced = (place: ReplicaPlace) => (place === old ? fresh : place)
   state.metadataPlaces = {

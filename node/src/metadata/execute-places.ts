@@ -2,6 +2,7 @@
 // A replica that has left its shard normally gets a tombstone, which remains until its node has deleted the replica.
 import { firstLevel } from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
+import { invariant, required } from '../observe/invariants.ts'
 import { MachineDisagreement } from '../replication/disagreement.ts'
 import {
   changedAt,
@@ -55,15 +56,15 @@ export function changeReplicas(
   const { topicId, partition, replicas } = command
   const topic = state.topics.get(topicId)
   if (topic === undefined) return refused('QUORATE_UNKNOWN_TOPIC', `topic ${topicId}`)
-  const places = topic.partitions[partition]
   const nodeIds = replicas.map(({ nodeId }) => nodeId)
   const problem = changeProblem(state, topic, command, nodeIds)
   if (problem !== undefined) return problem
-  const wanted = wantedPlaces(state, topicId, places!, command, entry)
-  const isSame = wanted.every((place, at) => place === places!.replicas[at])
-  if (isSame && wanted.length === places!.replicas.length) return unchanged
+  const places = required(topic.partitions[partition], 'a move of an unknown partition is refused')
+  const wanted = wantedPlaces(state, topicId, places, command, entry)
+  const isSame = wanted.every((place, at) => place === places.replicas[at])
+  if (isSame && wanted.length === places.replicas.length) return unchanged
   state.nextReplicaId += wanted.filter(({ sinceIndex }) => sinceIndex === entry.index).length
-  return putPlaces(state, topic, partition, placesAfter(places!, wanted, entry.index))
+  return putPlaces(state, topic, partition, placesAfter(places, wanted, entry.index))
 }
 
 /**
@@ -162,7 +163,8 @@ export function replicasChanged(
     state.metadataPlaces = { voters, learners, removing: [] }
     return { reply: {}, change: { kind: 'places-changed', topicId, partition } }
   }
-  return putPlaces(state, topic!, partition, placesSettled(places!))
+  invariant(topic !== undefined && places !== undefined, 'any other shard is a partition')
+  return putPlaces(state, topic, partition, placesSettled(places))
 }
 
 function areIds(places: readonly ReplicaPlace[], ids: readonly number[]): boolean {
@@ -214,11 +216,9 @@ export function replaceReplica(
     replaceMetadataPlace(state, nodeId, fresh, entry)
     return { reply, change: { kind: 'places-changed', topicId, partition } }
   }
-  const wanted = places!.replicas.map((place) => (place === own ? fresh : place))
-  return {
-    ...putPlaces(state, topic!, partition, placesAfter(places!, wanted, entry.index)),
-    reply,
-  }
+  invariant(topic !== undefined && places !== undefined, 'any other shard is a partition')
+  const wanted = places.replicas.map((place) => (place === own ? fresh : place))
+  return { ...putPlaces(state, topic, partition, placesAfter(places, wanted, entry.index)), reply }
 }
 
 export function setMetadataVoters(
@@ -231,7 +231,8 @@ export function setMetadataVoters(
   const problem = votersProblem(state, voters, learners, named)
   if (problem !== undefined) return refused('QUORATE_INVALID_ARGUMENT', problem)
   const before = state.metadataPlaces
-  const placeOf = (nodeId: string) => metadataPlacesOn(state, nodeId).at(-1)!
+  const placeOf = (nodeId: string) =>
+    required(metadataPlacesOn(state, nodeId).at(-1), 'a node without a replica is refused')
   const wanted = { voters: voters.map(placeOf), learners: learners.map(placeOf) }
   if (samePlaces(before, wanted)) return unchanged
   const kept = [...wanted.voters, ...wanted.learners]

@@ -1,6 +1,8 @@
 // Builds the metadata state before the first entry (term 0, index 0) from the cluster plan. All initial
 // voters derive the same bytes, so handshakes can check incarnations before the first election. Every other
 // metadata state descends from this one.
+
+import { required } from '../observe/invariants.ts'
 import { metadataReplicaId } from '../storage/folder/plan.ts'
 import { MetadataMachine } from './machine.ts'
 import { firstProducerId, firstReplicaId, MetadataState } from './state.ts'
@@ -27,7 +29,10 @@ export interface PlanNodes {
 export function initialMetadata(plan: PlanNodes): MetadataMachine {
   const place = ({ id }: { readonly id: string }) => ({
     nodeId: id,
-    replicaId: metadataReplicaId(plan.nodes, id)!,
+    replicaId: required(
+      metadataReplicaId(plan.nodes, id),
+      'each node of the plan has a replica id',
+    ),
   })
   const isVoter = ({ voter }: { readonly voter: boolean }) => voter
   return new MetadataMachine(

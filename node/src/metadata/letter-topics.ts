@@ -27,7 +27,7 @@ export function letterTopicOf(state: MetadataState, group: string): TopicMetadat
 export function letterTopicShape(state: MetadataState, groupId: number): LetterTopicShape {
   const record = state.groups.records.get(groupId)
   if (record === undefined) throw new QuorateError('QUORATE_UNKNOWN_GROUP', 'the group was removed')
-  const wanted = wantedReplicas(state.topics.get(record.topicId)!)
+  const wanted = wantedReplicas(state.topicOf(record))
   const replicas = Math.min(wanted, stayingNodes(state).length)
   return { name: letterTopicName(record.name), partitions: 1, replicas, config: { retentionMs } }
 }

@@ -7,6 +7,7 @@ import type { Actor, ActorContext } from '@quorate/actors'
 import { chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
 import type { ReplicaId, Role } from '@quorate/raft'
 import { limits } from '../limits/limits.ts'
+import { required } from '../observe/invariants.ts'
 import { encodeLogStart } from '../replication/log-start.ts'
 import type { DesiredConfiguration, ReplicasNow } from '../replication/places.ts'
 import type { ReplicaMaintenance } from '../replication/replica-maintenance.ts'
@@ -241,7 +242,7 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
     if (sameSettings(old, record)) return
     this.#shell.event('group.settings-changed', {
       consumerGroup: record.name,
-      topic: machine.topicById(record.topicId)!.name,
+      topic: required(machine.topicById(record.topicId), 'a topic outlives its groups').name,
       revision: record.revision,
       from: JSON.stringify(settingsOf(old)),
       to: JSON.stringify(settingsOf(record)),
@@ -251,14 +252,14 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
   applied(): void {
     const topicsChanged = this.#topicsChanged
     this.#topicsChanged = false
-    this.#options.events.applied(this.#shell.machine!, topicsChanged)
+    this.#options.events.applied(this.#shell.recoveredMachine, topicsChanged)
     this.#leader?.runApplied()
     if (topicsChanged && this.#leader !== undefined) this.#context.self.reply({ type: 'members' })
     this.#wake()
   }
 
   maintained(maintenance: ReplicaMaintenance): void {
-    const host = this.#shell.host!
+    const host = this.#shell.recoveredHost
     if (this.#leader?.ready !== true) return
     this.#leader.plan()
     maintenance.lead({
@@ -283,8 +284,8 @@ export class MetadataActor implements Actor<MetadataMessage>, ShellOwner<Metadat
       this.#shell.event('raft.leader-elected', { term })
       const { self } = this.#context
       this.#leader = new MetadataLeader({
-        host: this.#shell.host!,
-        machine: this.#shell.machine!,
+        host: this.#shell.recoveredHost,
+        machine: this.#shell.recoveredMachine,
         probe: this.#options.probe,
         isUp: (node) => this.#options.isUp(node),
         nowMs: () => this.#context.clock.monotonicMs(),

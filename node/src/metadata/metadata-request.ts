@@ -21,6 +21,7 @@ import {
   zonesLevel,
 } from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
+import { required } from '../observe/invariants.ts'
 import {
   type AlterTopic,
   accessSchemas,
@@ -325,9 +326,10 @@ function changeReplicas(request: ChangeReplicasRequest, state: MetadataState): C
   if (topic === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', `topic ${topicId}`)
   const problem = changeProblem(state, topic, request, nodeIds)?.reply.error
   if (problem !== undefined) throw new QuorateError(problem.code, problem.detail)
+  const places = required(topic.partitions[partition], 'a move of an unknown partition is refused')
   let { nextReplicaId } = state
   const replicas = nodeIds.map((nodeId) => {
-    const known = placeOn(state, topicId, topic.partitions[partition]!, nodeId)
+    const known = placeOn(state, topicId, places, nodeId)
     if (known !== undefined) return { nodeId, replicaId: known.replicaId }
     nextReplicaId += 1
     return { nodeId, replicaId: nextReplicaId - 1 }

@@ -19,9 +19,7 @@ export function recordsMatching(
     const record = topicId === undefined ? undefined : state.groups.recordOf(name, topicId)
     return record === undefined ? [] : [record]
   }
-  return state.groups
-    .ofName(name)
-    .filter(({ topicId }) => covers(pattern, state.topics.get(topicId)!.name))
+  return state.groups.ofName(name).filter((record) => covers(pattern, state.topicOf(record).name))
 }
 
 export function storedSettings(group: Group, pattern: string): PatternSettings | undefined {

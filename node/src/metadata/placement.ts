@@ -2,6 +2,8 @@
 // As far as that allows, the topic's replicas and preferred leaders are spread over the nodes so that their
 // counts differ by at most one. Any remainder goes to the nodes with the lowest load from all topics. The function is
 // pure and deterministic. The metadata leader calls it once and puts the result into its command.
+
+import { inBounds, required } from '../observe/invariants.ts'
 import { SwapGraph } from './swap-graph.ts'
 import type { Topology } from './topology.ts'
 
@@ -9,6 +11,11 @@ export interface NodeLoad {
   readonly replicas: number
   /** The number of partitions whose preferred leader is on the node. */
   readonly leaders: number
+}
+
+/** Returns a node's entry in a map of loads or counts, which must have been built for a list with that node. */
+export function loadIn<Load>(loads: ReadonlyMap<string, Load>, nodeId: string): Load {
+  return required(loads.get(nodeId), 'only nodes whose load was counted are compared')
 }
 
 export interface PlacementInput {
@@ -48,7 +55,7 @@ export function placeReplicas(input: PlacementInput): string[][] {
   const leaders = sets.map(takeLeader)
   evenLeaders(candidates, sets, leaders)
   return sets.map((set, partition) => {
-    const leader = leaders[partition]!
+    const leader = inBounds(leaders[partition])
     // Rotate the sorted list so that the leader is first. Partitions on the same nodes then differ in follower order.
     const ring = set.toSorted(byNodeId)
     const start = ring.indexOf(leader)
@@ -60,9 +67,10 @@ export function placeReplicas(input: PlacementInput): string[][] {
 function chooseSets(input: PlacementInput, candidates: readonly Candidate[]): Candidate[][] {
   const { partitions, replicas, topology } = input
   const byId = new Map(candidates.map((candidate) => [candidate.nodeId, candidate]))
+  const candidateOf = (nodeId: string) => required(byId.get(nodeId), 'only candidates are chosen')
   const count = (nodeId: string, change: number): void => {
-    byId.get(nodeId)!.replicas += change
-    byId.get(nodeId)!.totalReplicas += change
+    candidateOf(nodeId).replicas += change
+    candidateOf(nodeId).totalReplicas += change
   }
   const emptiestFirst = () => candidates.toSorted(byReplicas).map(({ nodeId }) => nodeId)
   const sets: string[][] = []
@@ -79,11 +87,11 @@ function chooseSets(input: PlacementInput, candidates: readonly Candidate[]): Ca
     const swap = graph.next(new Map(candidates.map((each) => [each.nodeId, each.replicas])))
     if (swap === undefined) break
     const partition = sets.findLastIndex((nodes) => graph.permits(nodes, swap))
-    sets[partition] = graph.move(sets[partition]!, swap)
+    sets[partition] = graph.move(required(sets[partition], 'some partition permits the swap'), swap)
     count(swap.from, -1)
     count(swap.to, 1)
   }
-  return sets.map((nodes) => nodes.map((nodeId) => byId.get(nodeId)!))
+  return sets.map((nodes) => nodes.map(candidateOf))
 }
 
 function candidatesOf({ nodes, load, existing = [] }: PlacementInput): Candidate[] {
@@ -113,7 +121,7 @@ function byNodeId(one: Candidate, other: Candidate): number {
 }
 
 function takeLeader(set: readonly Candidate[]): Candidate {
-  const leader = set.toSorted(byLeaders)[0]!
+  const leader = required(set.toSorted(byLeaders)[0], 'a partition has a replica')
   leader.leaders += 1
   leader.totalLeaders += 1
   return leader
@@ -133,8 +141,9 @@ function evenLeaders(
     const path = candidates.map((from) => pathToFewer(from, sets, leaders)).find((each) => each)
     if (path === undefined) return
     for (const { partition, to } of path) {
-      leaders[partition]!.leaders -= 1
-      leaders[partition]!.totalLeaders -= 1
+      const from = inBounds(leaders[partition])
+      from.leaders -= 1
+      from.totalLeaders -= 1
       leaders[partition] = to
       to.leaders += 1
       to.totalLeaders += 1

@@ -5,13 +5,14 @@
 // Raft configuration to match (replication/membership-driver.ts). A rebalance begins by giving topics the
 // replicas back that a restore has taken from them.
 import { limits } from '../limits/limits.ts'
+import { invariant, required } from '../observe/invariants.ts'
 import { isInFlight, type ReplicaPlace } from '../replication/places.ts'
 import { votersAmong } from '../storage/folder/plan.ts'
 import type { ForgetNode, SetMetadataVoters, SetRebalancing } from './commands.ts'
 import { defaultReplicas, holdsPlaces, stayingNodes } from './execute-nodes.ts'
 import { kafkaTopicOf } from './kafka-groups.ts'
 import type { AlterTopicRequest, ChangeReplicasRequest } from './metadata-request.ts'
-import type { NodeLoad } from './placement.ts'
+import { loadIn, type NodeLoad } from './placement.ts'
 import { type ReplicaMove, rebalance } from './rebalance.ts'
 import { growableTopics } from './reduced-topics.ts'
 import { isAlive, type MetadataState, type TopicPartition, wantedReplicas } from './state.ts'
@@ -111,19 +112,21 @@ function drained(
   const isLeaving = (nodeId: string) => state.nodes.get(nodeId)?.leaving === true
   const before = replicas.map(({ nodeId }) => nodeId)
   if (!before.some(isLeaving)) return undefined
+  const loadOf = (nodeId: string) => loadIn(load, nodeId)
   const emptiestFirst = targets
     .filter((nodeId) => !before.includes(nodeId))
-    .sort((a, b) => load.get(a)!.replicas - load.get(b)!.replicas)
+    .sort((a, b) => loadOf(a).replicas - loadOf(b).replicas)
   const kept = before.filter((nodeId) => !isLeaving(nodeId))
   const free = topology.pick(before.length - kept.length, kept, emptiestFirst)
   if (free.length === 0) return undefined
   const nodes = before.map((nodeId) => (isLeaving(nodeId) ? (free.shift() ?? nodeId) : nodeId))
-  for (const nodeId of nodes) if (!before.includes(nodeId)) load.get(nodeId)!.replicas += 1
+  for (const nodeId of nodes) if (!before.includes(nodeId)) loadOf(nodeId).replicas += 1
   if (nodes[0] === before[0]) return nodes
-  const leader = nodes
+  const [leader] = nodes
     .filter((nodeId) => !isLeaving(nodeId))
-    .sort((a, b) => load.get(a)!.leaders - load.get(b)!.leaders)[0]!
-  load.get(leader)!.leaders += 1
+    .sort((a, b) => loadOf(a).leaders - loadOf(b).leaders)
+  invariant(leader !== undefined, 'a node that replaces a leaving one is staying')
+  loadOf(leader).leaders += 1
   return [leader, ...nodes.filter((nodeId) => nodeId !== leader)]
 }
 
@@ -272,7 +275,7 @@ type ReplicaCounts = Map<string, number>
 function replicaCounts(state: MetadataState, isUp: Up): ReplicaCounts {
   const all = loadByNode(state)
   const usable = stayingNodes(state).filter(isUp)
-  return new Map(usable.map((nodeId) => [nodeId, all.get(nodeId)!.replicas]))
+  return new Map(usable.map((nodeId) => [nodeId, loadIn(all, nodeId).replicas]))
 }
 
 /**
@@ -297,7 +300,7 @@ function resizeSteps(state: MetadataState, isUp: Up): PlannedStep[] {
         .filter(
           (place) =>
             isAlive(state, place, { topicId: topic.id, partition: places.partition }) &&
-            !state.nodes.get(place.nodeId)!.leaving,
+            !required(state.nodes.get(place.nodeId), 'a live replica is on a known node').leaving,
         )
         .map(({ nodeId }) => nodeId)
       const nodes =
@@ -336,9 +339,9 @@ function grown(
   const holding = others.filter((nodeId) => holders.includes(nodeId))
   const emptiestFirst = others
     .filter((nodeId) => !holders.includes(nodeId))
-    .sort((a, b) => load.get(a)! - load.get(b)!)
+    .sort((a, b) => loadIn(load, a) - loadIn(load, b))
   const added = topology.pick(count - before.length, before, holding, emptiestFirst)
-  for (const nodeId of added) if (load.has(nodeId)) load.set(nodeId, load.get(nodeId)! + 1)
+  for (const nodeId of added) if (load.has(nodeId)) load.set(nodeId, loadIn(load, nodeId) + 1)
   return [...before, ...added]
 }
 
@@ -354,11 +357,11 @@ function shrunk(
   load: ReplicaCounts,
 ): string[] {
   const before = replicas.map(({ nodeId }) => nodeId)
-  const cost = (nodeId: string): number => (nodeId === before[0] ? -1 : load.get(nodeId)!)
+  const cost = (nodeId: string): number => (nodeId === before[0] ? -1 : loadIn(load, nodeId))
   const usable = before.filter((nodeId) => load.has(nodeId)).sort((a, b) => cost(a) - cost(b))
   const unusable = before.filter((nodeId) => !load.has(nodeId))
   const kept = topology.pick(count, [], usable, unusable)
   const dropped = before.filter((nodeId) => !kept.includes(nodeId))
-  for (const nodeId of dropped) if (load.has(nodeId)) load.set(nodeId, load.get(nodeId)! - 1)
+  for (const nodeId of dropped) if (load.has(nodeId)) load.set(nodeId, loadIn(load, nodeId) - 1)
   return before.filter((nodeId) => kept.includes(nodeId))
 }

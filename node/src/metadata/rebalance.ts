@@ -3,7 +3,10 @@
 // keeps the number of moves minimal. Every partition is first spread over zones and machines as well as possible, and
 // the nodes are then balanced only as far as that spread allows. The function is pure and deterministic. planner.ts and
 // the dry run of `cluster rebalance` use it.
+
+import { required } from '../observe/invariants.ts'
 import { isInFlight } from '../replication/places.ts'
+import { loadIn } from './placement.ts'
 import type { MetadataState, TopicMetadata } from './state.ts'
 import { SwapGraph } from './swap-graph.ts'
 import { type Swap, Topology } from './topology.ts'
@@ -91,7 +94,7 @@ function moveOne(
   targets: readonly string[],
 ): boolean {
   const counts = replicaCounts(state, layouts, staying)
-  const of = (nodeId: string) => counts.get(nodeId)!
+  const of = (nodeId: string) => loadIn(counts, nodeId)
   const descending = staying.toSorted((a, b) => of(b) - of(a))
   const ascending = targets.toSorted((a, b) => of(a) - of(b))
   for (const from of descending) {
@@ -114,7 +117,7 @@ function moveInZones(
   { staying, targets, max }: { staying: string[]; targets: string[]; max: number },
 ): void {
   const counts = replicaCounts(state, layouts, staying)
-  const of = (nodeId: string) => counts.get(nodeId)!
+  const of = (nodeId: string) => loadIn(counts, nodeId)
   const sets = layouts.map(({ nodes }) => nodes)
   const graph = new SwapGraph(topology, targets, sets)
   let ascending = targets.toSorted((a, b) => of(a) - of(b))
@@ -140,7 +143,7 @@ function moveInZones(
   while (moved < max) {
     const swap = graph.next(counts, isDirectOnly)
     if (swap === undefined) return
-    move(bestToMove(layouts, swap, graph)!, swap)
+    move(required(bestToMove(layouts, swap, graph), 'some partition permits the swap'), swap)
   }
 }
 
@@ -179,7 +182,8 @@ function bestToMove(layouts: readonly Layout[], swap: Swap, graph?: SwapGraph): 
   let bestScore = Number.NEGATIVE_INFINITY
   for (const layout of layouts) {
     if (!layout.nodes.includes(from) || layout.nodes.includes(to)) continue
-    const score = surplus.get(layout.topic.id)! * 2 + Number(layout.nodes[0] !== from)
+    const ofTopic = required(surplus.get(layout.topic.id), 'each topic was counted')
+    const score = ofTopic * 2 + Number(layout.nodes[0] !== from)
     if (score > bestScore && graph?.permits(layout.nodes, swap) !== false) {
       best = layout
       bestScore = score
@@ -200,9 +204,9 @@ function turnOne(
   const counts = new Map(staying.map((nodeId) => [nodeId, 0]))
   for (const { nodes } of layouts) {
     const [leader = ''] = nodes
-    if (counts.has(leader)) counts.set(leader, counts.get(leader)! + 1)
+    if (counts.has(leader)) counts.set(leader, loadIn(counts, leader) + 1)
   }
-  for (const from of staying.toSorted((a, b) => counts.get(b)! - counts.get(a)!)) {
+  for (const from of staying.toSorted((a, b) => loadIn(counts, b) - loadIn(counts, a))) {
     const path = pathToFewer(from, layouts, counts, new Set(targets))
     if (path === undefined) continue
     for (const { layout, to } of path) {
@@ -226,7 +230,7 @@ function pathToFewer(
 ): Turn[] | undefined {
   const paths = new Map<string, Turn[]>([[from, []]])
   for (const [reached, path] of paths) {
-    if (counts.get(reached)! <= counts.get(from)! - 2) return path
+    if (loadIn(counts, reached) <= loadIn(counts, from) - 2) return path
     for (const layout of layouts) {
       if (layout.nodes[0] !== reached) continue
       for (const to of layout.nodes) {

@@ -4,6 +4,7 @@
 import { type HeaderFilter, type MemberSettings, murmur2 } from '@quorate/protocol'
 import { s, type ValueOf } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
+import { inBounds, invariant, required } from '../observe/invariants.ts'
 import type { CommandPosition } from './execution.ts'
 import { memberSettingsOf, memberSettingsShape } from './group-settings.ts'
 
@@ -111,7 +112,7 @@ export function assumedHistory(settings: MemberSettings, pattern?: string): Sett
 }
 
 export function currentSet({ sets }: SettingsHistory): SettingsSet {
-  return sets.at(-1)!
+  return required(sets.at(-1), 'a history has a current set')
 }
 
 /**
@@ -217,10 +218,12 @@ export function afterReview(
   entry: CommandPosition,
   protectsReplaced?: true,
 ): SettingsHistory {
-  const sets = history.sets.map((set, at) => inState(set, states[at]!, entry.appendTimeMs))
-  const current = sets.at(-1)!
+  invariant(states.length === history.sets.length, 'a review has a state for each set')
+  const sets = history.sets.map((set, at) => inState(set, inBounds(states[at]), entry.appendTimeMs))
+  const current = currentSet({ ...history, sets })
   if (current.state === 'live') return { ...history, sets }
-  const restored = sets.findLast(({ state }) => state === 'live')!
+  const restored = sets.findLast(({ state }) => state === 'live')
+  invariant(restored !== undefined, 'a review has found a live set')
   // If the outgoing current set is `gone`, drop it from the timeline. Otherwise a member that repeatedly joins and
   // leaves would fill the timeline.
   const kept = history.timeline.filter(([, id]) => id !== current.id || current.state !== 'gone')
@@ -242,7 +245,7 @@ export function inheritedHistory(
   patterns: readonly SettingsHistory[],
   entry: CommandPosition,
 ): SettingsHistory {
-  const chosen = patterns.at(-1)!
+  const chosen = required(patterns.at(-1), 'a topic inherits from at least one pattern')
   const live = chosen.pinned ? undefined : chosen.sets.findLast(({ state }) => state === 'live')
   const current = live ?? currentSet(chosen)
   const hasExpired = ({ state, leftAtMs }: SettingsSet): boolean =>

@@ -4,6 +4,7 @@
 import type { Degradation, ErrorCode } from '@quorate/protocol'
 import type { StoredTable } from '../access/stored-table.ts'
 import { groupsLevel, heldLevel } from '../limits/level.ts'
+import { required } from '../observe/invariants.ts'
 import type { MetadataPlaces, PartitionPlaces, ReplicaPlace } from '../replication/places.ts'
 import type { ShardId } from '../storage/log/log-entry.ts'
 import { AccessState } from './access-state.ts'
@@ -248,6 +249,11 @@ export class MetadataState {
     this.lastBackupMs = fields.lastBackupMs
     this.lastBrokerId = fields.lastBrokerId ?? 0
     this.partitionCount = fields.topics.reduce((sum, topic) => sum + topic.partitions.length, 0)
+  }
+
+  /** Returns the topic of a group record. Deleting a topic deletes those records too. */
+  topicOf({ topicId }: { readonly topicId: number }): TopicMetadata {
+    return required(this.topics.get(topicId), 'a topic outlives its groups')
   }
 
   /** Returns the whole state as plain data. Lists have a fixed order, so that equal states give equal results. */
