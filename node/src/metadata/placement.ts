@@ -3,7 +3,7 @@
 // counts differ by at most one. Any remainder goes to the nodes with the lowest load from all topics. The function is
 // pure and deterministic. The metadata leader calls it once and puts the result into its command.
 
-import { inBounds, required } from '../observe/invariants.ts'
+import { outOfBounds, required } from '../observe/invariants.ts'
 import { SwapGraph } from './swap-graph.ts'
 import type { Topology } from './topology.ts'
 
@@ -55,7 +55,7 @@ export function placeReplicas(input: PlacementInput): string[][] {
   const leaders = sets.map(takeLeader)
   evenLeaders(candidates, sets, leaders)
   return sets.map((set, partition) => {
-    const leader = inBounds(leaders[partition])
+    const leader = leaders[partition] ?? outOfBounds()
     // Rotate the sorted list so that the leader is first. Partitions on the same nodes then differ in follower order.
     const ring = set.toSorted(byNodeId)
     const start = ring.indexOf(leader)
@@ -141,7 +141,7 @@ function evenLeaders(
     const path = candidates.map((from) => pathToFewer(from, sets, leaders)).find((each) => each)
     if (path === undefined) return
     for (const { partition, to } of path) {
-      const from = inBounds(leaders[partition])
+      const from = leaders[partition] ?? outOfBounds()
       from.leaders -= 1
       from.totalLeaders -= 1
       leaders[partition] = to

@@ -4,7 +4,7 @@
 import { type HeaderFilter, type MemberSettings, murmur2 } from '@quorate/protocol'
 import { s, type ValueOf } from '@quorate/protocol/private'
 import { limits } from '../limits/limits.ts'
-import { inBounds, invariant, required } from '../observe/invariants.ts'
+import { invariant, outOfBounds, required } from '../observe/invariants.ts'
 import type { CommandPosition } from './execution.ts'
 import { memberSettingsOf, memberSettingsShape } from './group-settings.ts'
 
@@ -219,7 +219,9 @@ export function afterReview(
   protectsReplaced?: true,
 ): SettingsHistory {
   invariant(states.length === history.sets.length, 'a review has a state for each set')
-  const sets = history.sets.map((set, at) => inState(set, inBounds(states[at]), entry.appendTimeMs))
+  const sets = history.sets.map((set, at) =>
+    inState(set, states[at] ?? outOfBounds(), entry.appendTimeMs),
+  )
   const current = currentSet({ ...history, sets })
   if (current.state === 'live') return { ...history, sets }
   const restored = sets.findLast(({ state }) => state === 'live')

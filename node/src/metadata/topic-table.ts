@@ -2,7 +2,7 @@
 // the load of each node, and a list of the latest changes. Without it, every command would cost each node a pass over
 // all partitions, and creating thousands of topics would take quadratic time.
 
-import { inBounds } from '../observe/invariants.ts'
+import { outOfBounds } from '../observe/invariants.ts'
 import type { NodeLoad } from './placement.ts'
 import type { TopicMetadata } from './state.ts'
 
@@ -116,7 +116,7 @@ function positionOf({ name }: TopicMetadata, sorted: readonly TopicMetadata[]): 
   let [low, high] = [0, sorted.length]
   while (low < high) {
     const middle = (low + high) >>> 1
-    if (inBounds(sorted[middle]).name < name) low = middle + 1
+    if ((sorted[middle] ?? outOfBounds()).name < name) low = middle + 1
     else high = middle
   }
   return low

@@ -5,7 +5,6 @@
 import { noProbe } from '@quorate/actors'
 import type { NodeProbe } from './probes.ts'
 
-/** Kept apart from the assertions, so that they are small enough for V8 to inline everywhere. */
 function fail(claim: string): never {
   throw new Error(`assertion failed: ${claim}`)
 }
@@ -22,13 +21,11 @@ export function required<Value>(value: Value | undefined, claim: string): Value 
 }
 
 /**
- * Checks a read by index, as in `inBounds(words[at])`. Use it where the index follows from the array's length or layout,
- * and `required` where there is more to say. The read stays with the caller, because one read that is shared by all
- * kinds of arrays would be slow.
+ * Throws for a read by index that found nothing, as in `words[at] ?? outOfBounds()`. Use it where the index follows from
+ * the array's length or layout, and in inner loops: unlike `required`, it is not called when the read succeeds.
  */
-export function inBounds<Item>(item: Item | undefined): Item {
-  if (item === undefined) fail('an index lies within its array')
-  return item
+export function outOfBounds(): never {
+  fail('an index lies within its array')
 }
 
 /** Returns the key that was inserted first into a map or set, which must not be empty. */

@@ -7,7 +7,7 @@
 // nodes choose the same one of those two. docs/design/decisions.md gives the reasons.
 import type { Clock } from '@quorate/actors'
 import { limits } from '../limits/limits.ts'
-import { inBounds } from '../observe/invariants.ts'
+import { outOfBounds } from '../observe/invariants.ts'
 
 export interface ClockDependencies {
   /** Called when the local clock stops being trusted, and when it is trusted again. */
@@ -180,8 +180,8 @@ export class ClockWatch implements Clock {
     const nowMs = this.#clock.monotonicMs()
     const peers = this.#sorted
     const rank = (peers.length + side) >> 1
-    const low = rank === 0 ? Number.NEGATIVE_INFINITY : inBounds(peers[rank - 1])
-    const high = rank === peers.length ? Number.POSITIVE_INFINITY : inBounds(peers[rank])
+    const low = rank === 0 ? Number.NEGATIVE_INFINITY : (peers[rank - 1] ?? outOfBounds())
+    const high = rank === peers.length ? Number.POSITIVE_INFINITY : (peers[rank] ?? outOfBounds())
     return Math.min(Math.max(wallMs, Math.round(nowMs + low)), Math.round(nowMs + high))
   }
 }

@@ -6,7 +6,7 @@
 // start only where every replica has a checkpoint.
 import type { Chain, LogPoint } from '@quorate/raft'
 import { limits } from '../limits/limits.ts'
-import { inBounds } from '../observe/invariants.ts'
+import { outOfBounds } from '../observe/invariants.ts'
 import { emptyChain, logBegin, sameChain } from '../storage/log/chain.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
 import { MachineDisagreement } from './disagreement.ts'
@@ -202,7 +202,7 @@ export class LogProgress {
   /** Applies a log-start entry. Returns true if the log start has moved, which it does only to a later segment end. */
   begin({ index, thinTo }: LogStart): boolean {
     const position = this.#rolls.findIndex((each) => each.index === index)
-    if (position !== -1) this.logStart = inBounds(this.#rolls[position])
+    if (position !== -1) this.logStart = this.#rolls[position] ?? outOfBounds()
     this.#rolls.splice(0, position + 1)
     if (thinTo !== undefined) this.#rolls = thinnedRolls(this.#rolls, thinTo)
     return position !== -1

@@ -2,7 +2,7 @@
 // have not moved yet. An outage fails thousands of records with a few error texts, so waiting records share
 // the most recent texts and lose older ones. A dead letter always keeps its text.
 import { limits } from '../../limits/limits.ts'
-import { inBounds, oldestKey } from '../../observe/invariants.ts'
+import { oldestKey, outOfBounds } from '../../observe/invariants.ts'
 import { firstThat } from '../tables/first-that.ts'
 import type { Ranges } from './offset-set.ts'
 
@@ -95,8 +95,8 @@ export class Failures {
     const { all } = this
     const gone = new Set<number>()
     for (let range = 0; range < ranges.length && all.length > 0; range += 2) {
-      const end = this.#from(inBounds(ranges[range + 1]))
-      for (let at = this.#from(inBounds(ranges[range])); at < end; at += 1) gone.add(at)
+      const end = this.#from(ranges[range + 1] ?? outOfBounds())
+      for (let at = this.#from(ranges[range] ?? outOfBounds()); at < end; at += 1) gone.add(at)
     }
     if (gone.size === 0) return this
     const left = all.filter((_failure, at) => !gone.has(at))

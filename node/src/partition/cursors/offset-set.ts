@@ -3,7 +3,7 @@
 // them. A change returns a new set that shares the unchanged spans with the old one, which may still be in use,
 // for example by a checkpoint that is being written.
 
-import { inBounds, invariant, required } from '../../observe/invariants.ts'
+import { invariant, outOfBounds, required } from '../../observe/invariants.ts'
 import { firstThat } from '../tables/first-that.ts'
 import {
   bitsOf,
@@ -88,7 +88,7 @@ export class OffsetSet {
   /** Returns one past the set's highest offset below `offset`, or 0 if it has none. */
   endBelow(offset: number): number {
     for (let at = firstThat(this.spans, ({ from }) => from >= offset) - 1; at >= 0; at -= 1) {
-      const span = inBounds(this.spans[at])
+      const span = this.spans[at] ?? outOfBounds()
       let end = Math.min(span.to, offset)
       while (end > span.from && !hasIn(span, end - 1)) end -= 1
       if (end > span.from) return end
@@ -157,33 +157,34 @@ export class OffsetSet {
   /** Returns the offsets from `from` up to `to` that are not in the set. It costs as much as `rangesBetween`. */
   gapsBetween(from: number, to: number): Ranges {
     const ends = [from, ...this.rangesBetween(from, to), to]
-    const isGap = (at: number): boolean => inBounds(ends[at]) < inBounds(ends[at + 1])
+    const isGap = (at: number): boolean =>
+      (ends[at] ?? outOfBounds()) < (ends[at + 1] ?? outOfBounds())
     return ends.filter((_end, at) => isGap(at - (at % 2)))
   }
 
   with(ranges: Ranges): OffsetSet {
     if (ranges.length === 0) return this
     const { floor } = this
-    if (this.spans.length === 0 && ranges.length === 2 && inBounds(ranges[0]) <= floor) {
-      return new OffsetSet(Math.max(floor, inBounds(ranges[1])))
+    if (this.spans.length === 0 && ranges.length === 2 && (ranges[0] ?? outOfBounds()) <= floor) {
+      return new OffsetSet(Math.max(floor, ranges[1] ?? outOfBounds()))
     }
     // The spans must have all offsets below the floor in the page that contains it, so that this page can become full.
     const editor = new Editor(this.spans, true)
     editor.change(pageOf(floor), floor)
     for (let at = 0; at < ranges.length; at += 2)
-      editor.change(Math.max(inBounds(ranges[at]), floor), inBounds(ranges[at + 1]))
+      editor.change(Math.max(ranges[at] ?? outOfBounds(), floor), ranges[at + 1] ?? outOfBounds())
     const spans = editor.finish()
     return above(nextMissing(spans, floor), spans)
   }
 
   without(ranges: Ranges): OffsetSet {
     if (ranges.length === 0) return this
-    const floor = Math.min(this.floor, inBounds(ranges[0]))
+    const floor = Math.min(this.floor, ranges[0] ?? outOfBounds())
     const whole = new Editor(this.spans, true)
     whole.change(pageOf(floor), this.floor)
     const editor = new Editor(whole.finish(), false)
     for (let at = 0; at < ranges.length; at += 2)
-      editor.change(inBounds(ranges[at]), inBounds(ranges[at + 1]))
+      editor.change(ranges[at] ?? outOfBounds(), ranges[at + 1] ?? outOfBounds())
     return above(floor, editor.finish())
   }
 
@@ -215,14 +216,14 @@ export function countIn(ranges: Ranges): number {
 
 export function* offsetsOf(ranges: Ranges): Generator<number> {
   for (let at = 0; at < ranges.length; at += 2) {
-    for (let offset = inBounds(ranges[at]); offset < inBounds(ranges[at + 1]); offset += 1)
-      yield offset
+    const end = ranges[at + 1] ?? outOfBounds()
+    for (let offset = ranges[at] ?? outOfBounds(); offset < end; offset += 1) yield offset
   }
 }
 
 function hasIn({ from, bits, holes }: Span, offset: number): boolean {
   if (bits === undefined) return holes[countBefore(holes, offset)] !== offset
-  return (inBounds(bits[(offset - from) >>> 5]) & (1 << (offset - from))) !== 0
+  return ((bits[(offset - from) >>> 5] ?? outOfBounds()) & (1 << (offset - from))) !== 0
 }
 
 /** Counts the offsets that the spans have below `offset`. */
@@ -238,12 +239,12 @@ function countBelow(spans: readonly Span[], offset: number): number {
 function nextMissing(spans: readonly Span[], offset: number): number {
   let next = offset
   for (let at = firstThat(spans, ({ to }) => to > offset); at < spans.length; at += 1) {
-    const { from, to, bits, holes } = inBounds(spans[at])
+    const { from, to, bits, holes } = spans[at] ?? outOfBounds()
     if (from > next) break
     const hole = holes[countBefore(holes, next)]
     if (hole !== undefined) return hole
     for (let bit = next - from; bits !== undefined && bit < pageOffsets; bit = (bit | 31) + 1) {
-      const missing = ~inBounds(bits[bit >>> 5]) >>> (bit & 31)
+      const missing = ~(bits[bit >>> 5] ?? outOfBounds()) >>> (bit & 31)
       if (missing !== 0) return from + bit + 31 - Math.clz32(missing & -missing)
     }
     next = to
@@ -305,7 +306,7 @@ class Editor {
     for (let bit = from - this.#page; bit < end; bit = (bit | 31) + 1) {
       const width = Math.min(32 - (bit & 31), end - bit)
       const mask = (0xffff_ffff >>> (32 - width)) << (bit & 31)
-      const word = inBounds(bits[bit >>> 5])
+      const word = bits[bit >>> 5] ?? outOfBounds()
       bits[bit >>> 5] = this.#adds ? word | mask : word & ~mask
     }
     return to

@@ -3,7 +3,7 @@
 // share one span, which lists the missing offsets. A missing offset therefore takes about 8 bytes at most,
 // however far it is from the next one.
 
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import { firstThat } from '../tables/first-that.ts'
 
 export const pageOffsets = 4096
@@ -53,13 +53,13 @@ function listSpan(from: number, to: number, holes: readonly number[]): Span {
 /** Returns the span of the page that has these bits. It takes ownership of them. */
 export function pageSpan(from: number, bits: Uint32Array): Span {
   let count = 0
-  for (let at = 0; at < pageWords; at += 1) count += bitCount(inBounds(bits[at]))
+  for (let at = 0; at < pageWords; at += 1) count += bitCount(bits[at] ?? outOfBounds())
   const to = from + pageOffsets
   if (pageOffsets - count > pageHolesMax)
     return { from, to, bits, holes: noHoles, count, pages: 1, plainCount: 1 }
   const holes: number[] = []
   for (let at = 0; at < pageWords; at += 1) {
-    for (let missing = ~inBounds(bits[at]); missing !== 0; missing &= missing - 1)
+    for (let missing = ~(bits[at] ?? outOfBounds()); missing !== 0; missing &= missing - 1)
       holes.push(from + 32 * at + 31 - Math.clz32(missing & -missing))
   }
   return listSpan(from, to, holes)
@@ -77,7 +77,7 @@ export function bitsOf({ from, bits, holes }: Span): Uint32Array {
   const filled = new Uint32Array(pageWords).fill(0xffff_ffff)
   for (const hole of holes) {
     const at = (hole - from) >>> 5
-    filled[at] = inBounds(filled[at]) & ~(1 << (hole - from))
+    filled[at] = (filled[at] ?? outOfBounds()) & ~(1 << (hole - from))
   }
   return filled
 }
@@ -91,8 +91,8 @@ export function countBefore(holes: readonly number[], offset: number): number {
 export function countBelowIn({ from, bits, holes }: Span, offset: number): number {
   const width = offset - from
   if (bits === undefined) return width - countBefore(holes, offset)
-  let count = bitCount(inBounds(bits[width >>> 5]) & ~(-1 << width))
-  for (let at = 0; at < width >>> 5; at += 1) count += bitCount(inBounds(bits[at]))
+  let count = bitCount((bits[width >>> 5] ?? outOfBounds()) & ~(-1 << width))
+  for (let at = 0; at < width >>> 5; at += 1) count += bitCount(bits[at] ?? outOfBounds())
   return count
 }
 

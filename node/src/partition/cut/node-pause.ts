@@ -4,7 +4,7 @@
 
 import type { Host } from '@quorate/actors'
 import { limits } from '../../limits/limits.ts'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { CutService, PausedAt } from './cut-service.ts'
 
@@ -111,7 +111,7 @@ export class NodePause {
       if (isStarting) return
       isStarting = true
       while (!isReported && started < waiting.length && started - answered < allowed) {
-        const { leader, term } = inBounds(waiting[started++])
+        const { leader, term } = waiting[started++] ?? outOfBounds()
         leader.confirm(term, (isConfirmed) => {
           if (isConfirmed) confirmed.add(leader)
           answered += 1

@@ -2,7 +2,7 @@
 // record, which may be ready, wait for a backoff, or need delivery in isolation. leases.ts adds keys, and
 // hand-out.ts takes them from each queue, oldest first.
 
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import { firstThat } from '../tables/first-that.ts'
 import type { GroupContext } from './group-context.ts'
 import { needsIsolation } from './retry.ts'
@@ -13,7 +13,7 @@ export class KeyQueue {
   #taken = 0
 
   get first(): number {
-    return this.#taken < this.#keys.length ? inBounds(this.#keys[this.#taken]) : none
+    return this.#taken < this.#keys.length ? (this.#keys[this.#taken] ?? outOfBounds()) : none
   }
 
   all(): number[] {

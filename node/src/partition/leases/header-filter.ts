@@ -8,7 +8,7 @@ import {
   type WalkedBatch,
 } from '@quorate/protocol'
 import { groupBy } from '@quorate/protocol/private'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 
 export type RecordTest = (batch: WalkedBatch, offset: number) => boolean
 
@@ -101,7 +101,7 @@ function search<Each extends Pattern>(
   let high = patterns.length
   while (low < high) {
     const middle = (low + high) >>> 1
-    const pattern = inBounds(patterns[middle])
+    const pattern = patterns[middle] ?? outOfBounds()
     const order = compare(bytes, from, to, pattern)
     if (order === 0) return pattern
     if (order < 0) high = middle
@@ -115,7 +115,7 @@ function compare(bytes: Uint8Array, from: number, to: number, pattern: Pattern):
   const { start, hasRest } = pattern
   const shared = Math.min(to - from, start.length)
   for (let at = 0; at < shared; at += 1) {
-    const difference = inBounds(bytes[from + at]) - inBounds(start[at])
+    const difference = (bytes[from + at] ?? outOfBounds()) - (start[at] ?? outOfBounds())
     if (difference !== 0) return difference
   }
   const rest = to - from - start.length

@@ -2,7 +2,7 @@
 // record. Every record still has its own token, so members cannot tell the difference. A range only supports acks:
 // before anything else happens to one of its records, leases.ts moves that record into a `Run`.
 
-import { required } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import { firstThat } from '../tables/first-that.ts'
 import type { Member } from './member.ts'
 import { none } from './window.ts'
@@ -88,8 +88,9 @@ export class LeaseRanges {
   }
 }
 
+/** The token must belong to the range. */
 export function keyIn(range: LeaseRange, token: number): number {
-  return required(range.keys[token - range.token], 'the token belongs to the range')
+  return range.keys[token - range.token] ?? outOfBounds()
 }
 
 function has(range: LeaseRange | undefined, token: number): boolean {

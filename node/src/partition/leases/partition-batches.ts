@@ -4,7 +4,7 @@
 
 import { maxDecompressedBytes } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { inBounds, invariant, oldestKey, required } from '../../observe/invariants.ts'
+import { invariant, oldestKey, outOfBounds, required } from '../../observe/invariants.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { OffsetSet } from '../cursors/offset-set.ts'
 import { type KeptRange, kept } from '../parts/kept.ts'
@@ -297,7 +297,7 @@ export class PartitionBatches {
     const end = read.at(-1)?.nextOffset ?? 0
     if (this.#stretchAt(offset) !== undefined) return
     while (this.#endAfter(offset) < end)
-      this.#budget.drop(inBounds(this.#stretches[this.#placeOf(offset)]))
+      this.#budget.drop(this.#stretches[this.#placeOf(offset)] ?? outOfBounds())
     const byteLength = read.reduce((sum, { payload }) => sum + payload.byteLength, 0)
     this.#keep([...read], byteLength, { range: this.#rangeAt(offset) })
   }

@@ -5,7 +5,7 @@
 // throws if it is given `none`.
 import { neverMs } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { inBounds, invariant } from '../../observe/invariants.ts'
+import { invariant, outOfBounds } from '../../observe/invariants.ts'
 
 /** The index that stands for "no record" or "no key". */
 export const none = -1
@@ -105,26 +105,26 @@ export class Window {
     return key === none ? 0 : this.countOf(key)
   }
   firstOf(key: number): number {
-    return inBounds(this.#keys[4 * key])
+    return this.#keys[4 * key] ?? outOfBounds()
   }
   countOf(key: number): number {
-    return inBounds(this.#keys[4 * key + 2])
+    return this.#keys[4 * key + 2] ?? outOfBounds()
   }
   hashOf(key: number): number {
-    return inBounds(this.#keys[4 * key + 3])
+    return this.#keys[4 * key + 3] ?? outOfBounds()
   }
   offsetAt(place: number): number {
-    return inBounds(this.#offsets[place])
+    return this.#offsets[place] ?? outOfBounds()
   }
   bytesAt(place: number): number {
-    return inBounds(this.#places[2 * place + 1])
+    return this.#places[2 * place + 1] ?? outOfBounds()
   }
   expiryAt(place: number): number {
-    return this.#expiries === undefined ? neverMs : inBounds(this.#expiries[place])
+    return this.#expiries === undefined ? neverMs : (this.#expiries[place] ?? outOfBounds())
   }
   /** Returns the index of the next record with the same key, or `none`. */
   after(place: number): number {
-    return inBounds(this.#places[2 * place])
+    return this.#places[2 * place] ?? outOfBounds()
   }
 
   /** Adds a key without records, and returns it. The window must not be full. */
@@ -161,7 +161,7 @@ export class Window {
     if (count === 0) {
       keys[4 * key] = place
       this.#heads += 1
-    } else this.#places[2 * inBounds(keys[4 * key + 1])] = place
+    } else this.#places[2 * (keys[4 * key + 1] ?? outOfBounds())] = place
     keys[4 * key + 1] = place
     keys[4 * key + 2] = count + 1
     this.#size += 1

@@ -14,7 +14,7 @@ import { chunksOf, FieldReader, FieldWriter, joinChunks, QuorateError } from '@q
 import type { Chain } from '@quorate/raft'
 import type { ClusterLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import type { LogProgressState, RollPoint } from '../../replication/log-progress.ts'
 import type { StateReader } from '../../replication/state-intake.ts'
 import type { FrozenState } from '../../storage/storage.ts'
@@ -42,14 +42,14 @@ export function encodeMachine(
   level: Pick<ClusterLevel, 'has'>,
 ): FrozenState {
   const sections = parts.map((part, at) => ({
-    tag: inBounds(kinds[at]).tag,
+    tag: (kinds[at] ?? outOfBounds()).tag,
     section: part.freeze(),
   }))
   // If any part other than the producer table has rows, the cluster must have reached the feature level
   // `readsSections`, even if this node has not learned of it yet.
   const isTagged = level.has(readsSections) || sections.slice(1).some(hasRows)
   const head = [encodeHead(log, isTagged ? taggedVersion : plainVersion), encodeRolls(log.rolls)]
-  if (!isTagged) return inSequence([...head, encodeRows(inBounds(sections[0]).section)])
+  if (!isTagged) return inSequence([...head, encodeRows((sections[0] ?? outOfBounds()).section)])
   const filled = sections.filter(hasRows)
   const tagged = filled.flatMap(({ tag, section }) => [encodeUint16(tag), encodeRows(section)])
   return inSequence([...head, encodeUint16(filled.length), ...tagged])
@@ -186,7 +186,8 @@ export class MachineDecoder implements StateReader<MachineState> {
   }
 
   #readPart(parts: readonly Part[], at: number): Reading<void> {
-    return this.#readRows(inBounds(this.#kinds[at]).rowBytesMax, inBounds(parts[at]))
+    const { rowBytesMax } = this.#kinds[at] ?? outOfBounds()
+    return this.#readRows(rowBytesMax, parts[at] ?? outOfBounds())
   }
 
   *#readRows(rowBytesMax: number, into: Pick<Part, 'restore'>): Reading<void> {

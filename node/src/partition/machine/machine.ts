@@ -8,7 +8,7 @@ import { OffsetGaps, topicOptions } from '@quorate/protocol/private'
 import type { LogPoint } from '@quorate/raft'
 import type { ClusterLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
-import { type InvariantChecker, required } from '../../observe/invariants.ts'
+import { type InvariantChecker, outOfBounds } from '../../observe/invariants.ts'
 import { MachineDisagreement } from '../../replication/disagreement.ts'
 import { LogProgress, type RollPoint, type SegmentRule } from '../../replication/log-progress.ts'
 import { decodeLogStart, type LogStart } from '../../replication/log-start.ts'
@@ -127,7 +127,7 @@ export class PartitionMachine {
   }
 
   #partAt(place: number): Part {
-    return required(this.#parts[place], 'the machine has one part of each kind')
+    return this.#parts[place] ?? outOfBounds()
   }
 
   #placeOf({ tag }: PartKind): number {

@@ -23,7 +23,7 @@
 //   ranges   = count:number *(gap:number [length:number])   ; twice the gap, + 1 if a length follows
 //   number   = 7 bits a byte, lowest first, bit 7 set on all but the last
 import { type Chunks, FieldReader, FieldWriter, joinChunks } from '@quorate/protocol'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import { type CursorProgress, type Ended, endKinds, type Removal } from '../cursors/cursor.ts'
 import {
   readCut,
@@ -229,8 +229,8 @@ function writeRanges(writer: FieldWriter, ranges: Ranges): void {
   writeNumber(writer, ranges.length / 2)
   let end = 0
   for (let at = 0; at < ranges.length; at += 2) {
-    const from = inBounds(ranges[at])
-    const length = inBounds(ranges[at + 1]) - from
+    const from = ranges[at] ?? outOfBounds()
+    const length = (ranges[at + 1] ?? outOfBounds()) - from
     writeNumber(writer, 2 * (from - end) + (length > 1 ? 1 : 0))
     if (length > 1) writeNumber(writer, length)
     end = from + length

@@ -7,7 +7,7 @@
 //       | 65535:uint16 set-row      ; from level 6 on: of the next tally's endings (../cursors/set-rows.ts)
 
 import type { FieldReader, FieldWriter } from '@quorate/protocol'
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import { unreadable } from '../cursors/cursor-fields.ts'
 import type { Endings } from '../cursors/endings.ts'
 import {
@@ -70,12 +70,12 @@ export function deadLettersOf({ fields }: Pick<DeadLetterPage, 'fields'>): Index
 /** Returns the dead letter whose fields begin at `at`. */
 export function deadLetterAt(fields: Float64Array, at: number): IndexedDeadLetter {
   return {
-    offset: inBounds(fields[at]),
-    groupId: inBounds(fields[at + 1]),
-    originPartition: inBounds(fields[at + 2]),
-    originOffset: inBounds(fields[at + 3]),
-    failedMs: inBounds(fields[at + 4]),
-    serial: inBounds(fields[at + 5]),
+    offset: fields[at] ?? outOfBounds(),
+    groupId: fields[at + 1] ?? outOfBounds(),
+    originPartition: fields[at + 2] ?? outOfBounds(),
+    originOffset: fields[at + 3] ?? outOfBounds(),
+    failedMs: fields[at + 4] ?? outOfBounds(),
+    serial: fields[at + 5] ?? outOfBounds(),
     isDecodable: fields[at + 6] === 1,
   }
 }

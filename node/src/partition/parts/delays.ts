@@ -8,7 +8,7 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { inBounds, invariant, required } from '../../observe/invariants.ts'
+import { invariant, outOfBounds, required } from '../../observe/invariants.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import type { Rows } from '../tables/table.ts'
 import { placeBytes, readPlace, writePlace } from './change-codec.ts'
@@ -73,7 +73,7 @@ function eachIn(
   visit: (number: number, dueMs: number, index: number) => void,
 ): void {
   for (let at = 0; at < page.length; at += width)
-    visit(inBounds(page[at]), inBounds(page[at + 1]), inBounds(page[at + 2]))
+    visit(page[at] ?? outOfBounds(), page[at + 1] ?? outOfBounds(), page[at + 2] ?? outOfBounds())
 }
 
 function startOf(page: DelayPage, number: number): number {
@@ -84,12 +84,12 @@ function startOf(page: DelayPage, number: number): number {
 
 function recordAt(page: DelayPage, at: number): Delayed {
   return {
-    number: inBounds(page[at]),
-    dueMs: inBounds(page[at + 1]),
-    index: inBounds(page[at + 2]),
-    position: Math.floor(inBounds(page[at + 3]) / positionScale),
-    byteLength: inBounds(page[at + 3]) % positionScale,
-    crc: inBounds(page[at + 4]),
+    number: page[at] ?? outOfBounds(),
+    dueMs: page[at + 1] ?? outOfBounds(),
+    index: page[at + 2] ?? outOfBounds(),
+    position: Math.floor((page[at + 3] ?? outOfBounds()) / positionScale),
+    byteLength: (page[at + 3] ?? outOfBounds()) % positionScale,
+    crc: page[at + 4] ?? outOfBounds(),
   }
 }
 

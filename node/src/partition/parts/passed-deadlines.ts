@@ -7,7 +7,7 @@
 //   passed = now:uint64 count:uint16 *(from:uint64 to:uint64)
 import { deadlineOf } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import type { HeldChange } from './held-change.ts'
 import type { RowFormat } from './tabled-part.ts'
 
@@ -98,10 +98,10 @@ function closeSmallestGap(spans: Span[], nowMs: number): void {
   const gapsMs = spans
     .slice(1)
     .map(([fromMs], at) =>
-      at === next ? Number.POSITIVE_INFINITY : fromMs - inBounds(spans[at])[1],
+      at === next ? Number.POSITIVE_INFINITY : fromMs - (spans[at] ?? outOfBounds())[1],
     )
   const at = gapsMs.indexOf(Math.min(...gapsMs))
-  spans.splice(at, 2, [inBounds(spans[at])[0], inBounds(spans[at + 1])[1]])
+  spans.splice(at, 2, [(spans[at] ?? outOfBounds())[0], (spans[at + 1] ?? outOfBounds())[1]])
 }
 
 /** Returns whether the deadline has passed, or is so far ahead that a clock must be wrong. */

@@ -3,7 +3,7 @@
 //
 //   range = number:uint64 time:uint64 words:uint16 *(count:uint8 position:uint8 epoch:uint16 *value:uint32)
 
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import type { Rows } from '../tables/table.ts'
 import type { RowFormat } from './tabled-part.ts'
 
@@ -62,7 +62,7 @@ export class ProducerRanges {
     const at = indexIn(words, producerId)
     if (at === words.length) return undefined
     return {
-      epoch: inBounds(words[at]) & 0xffff,
+      epoch: (words[at] ?? outOfBounds()) & 0xffff,
       values: [...words.subarray(at + 1, endOf(words, at))],
     }
   }
@@ -104,13 +104,13 @@ function rangeOf(producerId: number): number {
 }
 
 function endOf(words: Uint32Array, at: number): number {
-  return at + 1 + (inBounds(words[at]) >>> 24)
+  return at + 1 + ((words[at] ?? outOfBounds()) >>> 24)
 }
 
 /** Returns the index at which the entry of a producer id begins, or the length of `words` if there is none. */
 function indexIn(words: Uint32Array, producerId: number): number {
   const position = producerId % idsPerRange
   for (let at = 0; at < words.length; at = endOf(words, at))
-    if (((inBounds(words[at]) >>> 16) & 0xff) === position) return at
+    if ((((words[at] ?? outOfBounds()) >>> 16) & 0xff) === position) return at
   return words.length
 }

@@ -4,7 +4,7 @@
 //
 //   row = table:uint8(from 1) key-and-value | 0:uint8 jumps:uint64 *counter:uint64
 import { type FieldReader, type FieldWriter, QuorateError } from '@quorate/protocol'
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import { PackedTable, type RowPacking } from '../tables/packed-table.ts'
 import { type Row, type Rows, Table } from '../tables/table.ts'
 import { type LayeredTable, TableLayer } from '../tables/table-layer.ts'
@@ -118,11 +118,12 @@ export abstract class TabledPart<Counter extends string = never> implements Part
       count: tables.reduce((sum, { table }) => sum + table.size, counterBytes > 0 ? 1 : 0),
       byteLength: this.byteLength + counterBytes,
       rows: { [Symbol.iterator]: rows },
-      bytesOf: ([at, row]) => (row ? inBounds(tables[at]).table.bytesOf(row.value) : counterBytes),
+      bytesOf: ([at, row]) =>
+        row ? (tables[at] ?? outOfBounds()).table.bytesOf(row.value) : counterBytes,
       write: (fields, [at, row]) => {
         fields.uint8(at + 1)
         if (row === undefined) for (const value of counters) fields.uint64(value)
-        else inBounds(tables[at]).format.write(fields, row.key, row.value)
+        else (tables[at] ?? outOfBounds()).format.write(fields, row.key, row.value)
       },
     }
   }

@@ -8,7 +8,7 @@
 //   cancelled = hash time:uint64
 
 import { hex32 } from '@quorate/protocol/private'
-import { inBounds, invariant, required } from '../../observe/invariants.ts'
+import { invariant, outOfBounds, required } from '../../observe/invariants.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import { hasExpiredCancellation } from './delays.ts'
 import type { HeldChange } from './held-change.ts'
@@ -156,8 +156,9 @@ export class NamedTimers extends TabledPart<'size'> {
     let [named, indexed] = [0, 0]
     for (const row of this.#names.values()) {
       for (let at = 0; at < row.length; at += width) {
-        const number = inBounds(row[at + 2])
-        const hash = keyOf([this.#bucketOf(number) ?? 0, inBounds(row[at]), inBounds(row[at + 1])])
+        const number = row[at + 2] ?? outOfBounds()
+        const [high, low] = [row[at] ?? outOfBounds(), row[at + 1] ?? outOfBounds()]
+        const hash = keyOf([this.#bucketOf(number) ?? 0, high, low])
         invariant(this.numberOf(hash) === number, 'a name and its record lead to each other')
         invariant(!this.wasCancelled(hash), 'a cancelled name has no timer')
         named += 1
@@ -205,13 +206,13 @@ export class NamedTimers extends TabledPart<'size'> {
     invariant(at >= 0, 'a named record is in its bucket')
     this.#setBucket(bucket, without(all, at, width))
     this.counters.size -= 1
-    return [bucket, inBounds(all[at]), inBounds(all[at + 1])]
+    return [bucket, all[at] ?? outOfBounds(), all[at + 1] ?? outOfBounds()]
   }
 
   #bucketOf(number: number): number | undefined {
     const page = this.#numbers.get(pageNumberOf(number)) ?? none
     const at = positionIn(page, number)
-    return at === -1 ? undefined : inBounds(page[at]) % buckets
+    return at === -1 ? undefined : (page[at] ?? outOfBounds()) % buckets
   }
 
   #bucket(key: number): Bucket {

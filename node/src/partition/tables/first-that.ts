@@ -1,6 +1,6 @@
 // Binary search over a sorted array.
 
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 
 /**
  * Returns the first index at which `holds` is true, or the length if there is none. `holds` must be
@@ -11,7 +11,7 @@ export function firstThat<Item>(items: readonly Item[], holds: (item: Item) => b
   let high = items.length
   while (low < high) {
     const middle = (low + high) >>> 1
-    if (holds(inBounds(items[middle]))) high = middle
+    if (holds(items[middle] ?? outOfBounds())) high = middle
     else low = middle + 1
   }
   return low

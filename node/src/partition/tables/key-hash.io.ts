@@ -4,7 +4,7 @@
 // of about one in the number of buckets, however they were chosen. The tables affect only where a key is indexed, and
 // never a result, an order or a size, so replicas and simulations stay deterministic.
 import { randomFillSync } from 'node:crypto'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 
 const tables = randomFillSync(new Int32Array(16 * 256))
 
@@ -12,13 +12,13 @@ const tables = randomFillSync(new Int32Array(16 * 256))
 export function bucketHash(words: Int32Array, at: number): number {
   let hash = 0
   for (let word = 0; word < 4; word += 1) {
-    const value = inBounds(words[at + word])
+    const value = words[at + word] ?? outOfBounds()
     const first = 1024 * word
     hash ^=
-      inBounds(tables[first + (value & 0xff)]) ^
-      inBounds(tables[first + 256 + ((value >>> 8) & 0xff)]) ^
-      inBounds(tables[first + 512 + ((value >>> 16) & 0xff)]) ^
-      inBounds(tables[first + 768 + (value >>> 24)])
+      (tables[first + (value & 0xff)] ?? outOfBounds()) ^
+      (tables[first + 256 + ((value >>> 8) & 0xff)] ?? outOfBounds()) ^
+      (tables[first + 512 + ((value >>> 16) & 0xff)] ?? outOfBounds()) ^
+      (tables[first + 768 + (value >>> 24)] ?? outOfBounds())
   }
   return hash
 }

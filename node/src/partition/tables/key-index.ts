@@ -1,7 +1,7 @@
 // Finds the row of an idempotency key among the pages of key-table.ts. It is a hash table whose chains run through the
 // rows themselves, so its buckets add at most 2 bytes per key. It grows and shrinks by one bucket at a time (linear
 // hashing), and keeps its buckets in small segments. No step therefore rehashes or copies the whole table.
-import { inBounds, invariant, required } from '../../observe/invariants.ts'
+import { invariant, outOfBounds } from '../../observe/invariants.ts'
 import { bucketHash } from './key-hash.io.ts'
 import { type KeyPage, linkWord, pageRows, rowWords, slotBits } from './key-page.ts'
 
@@ -46,7 +46,7 @@ export class KeyIndex {
   }
 
   pageOf(address: RowAddress): KeyPage {
-    return required(this.#pages[address >>> slotBits], 'a linked row is in a registered page')
+    return this.#pages[address >>> slotBits] ?? outOfBounds()
   }
 
   /** Returns the row whose key is the first four words of `key`, or 0 if there is none. */
@@ -63,7 +63,7 @@ export class KeyIndex {
         words[at + 3] === key[3]
       )
         return address
-      address = inBounds(words[at + linkWord])
+      address = words[at + linkWord] ?? outOfBounds()
     }
     return 0
   }
@@ -81,7 +81,7 @@ export class KeyIndex {
     const { words } = this.pageOf(address)
     const at = slotOf(address) * rowWords
     const bucket = this.#bucketOf(words, at)
-    const after = inBounds(words[at + linkWord])
+    const after = words[at + linkWord] ?? outOfBounds()
     let before = this.#head(bucket)
     if (before === address) {
       this.#setHead(bucket, after)
@@ -113,11 +113,11 @@ export class KeyIndex {
   }
 
   #segmentOf(bucket: number): Int32Array {
-    return required(this.#segments[bucket >>> segmentBits], 'each bucket is in a segment')
+    return this.#segments[bucket >>> segmentBits] ?? outOfBounds()
   }
 
   #head(bucket: number): RowAddress {
-    return inBounds(this.#segmentOf(bucket)[bucket & segmentMask])
+    return this.#segmentOf(bucket)[bucket & segmentMask] ?? outOfBounds()
   }
 
   #setHead(bucket: number, address: RowAddress): void {
@@ -125,7 +125,7 @@ export class KeyIndex {
   }
 
   #next(address: RowAddress): RowAddress {
-    return inBounds(this.pageOf(address).words[slotOf(address) * rowWords + linkWord])
+    return this.pageOf(address).words[slotOf(address) * rowWords + linkWord] ?? outOfBounds()
   }
 
   #takeChain(bucket: number): RowAddress {

@@ -4,7 +4,7 @@
 // checkpoint read a page while the table goes on changing.
 import { Buffer } from 'node:buffer'
 import type { FieldReader, FieldWriter } from '@quorate/protocol'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import { PackedColumns } from './packed-columns.ts'
 
 /** The first send with an idempotency key. */
@@ -80,7 +80,8 @@ export class LooseRow {
   }
 
   write(fields: FieldWriter): void {
-    for (let word = 0; word < 8; word += 1) fields.uint32(inBounds(this.hashes[word]) >>> 0)
+    for (let word = 0; word < 8; word += 1)
+      fields.uint32((this.hashes[word] ?? outOfBounds()) >>> 0)
     fields.uint64(this.timeMs)
     fields.int64(this.offset)
     fields.uint64(this.number)
@@ -96,7 +97,7 @@ export class LooseRow {
 
   #hash(first: number): string {
     for (let word = 0; word < 4; word += 1)
-      hexBytes.writeInt32BE(inBounds(this.hashes[first + word]), 4 * word)
+      hexBytes.writeInt32BE(this.hashes[first + word] ?? outOfBounds(), 4 * word)
     return hexBytes.toString('hex')
   }
 }
@@ -158,7 +159,7 @@ export class KeyPage {
   load(slot: number, row: LooseRow): LooseRow {
     const numbers = this.#numbers
     for (let word = 0; word < 8; word += 1)
-      row.hashes[word] = inBounds(this.words[slot * rowWords + word])
+      row.hashes[word] = this.words[slot * rowWords + word] ?? outOfBounds()
     row.timeMs = this.timeMsAt(slot)
     row.offset = numbers.get(slot, Column.offset) - 1
     row.number = this.#isOrderedByNumber ? this.orderAt(slot) : numbers.get(slot, Column.number)
@@ -182,7 +183,7 @@ export class KeyPage {
 
   /** Returns whether the row was live when the page had this many deleted rows. By default, that is now. */
   isLive(slot: number, deleted: number = this.deleted): boolean {
-    const link = inBounds(this.words[slot * rowWords + linkWord])
+    const link = this.words[slot * rowWords + linkWord] ?? outOfBounds()
     return link >= 0 || -link > deleted
   }
 

@@ -1,7 +1,7 @@
 // Stores idempotency keys with their first sends outside the heap, in the order in which they were last set. It does
 // the job of table.ts in a seventh of the memory, and table-layer.ts works on both. The rows are in pages (key-page.ts),
 // and key-index.ts finds them. Every step touches only a few pages, so none takes longer in a larger table.
-import { inBounds, invariant, required } from '../../observe/invariants.ts'
+import { invariant, outOfBounds, required } from '../../observe/invariants.ts'
 import { firstThat } from './first-that.ts'
 import { addressOf, KeyIndex, type RowAddress, slotOf } from './key-index.ts'
 import { type KeyedSend, KeyPage, LooseRow, pageRows } from './key-page.ts'
@@ -159,7 +159,7 @@ export class KeyTable implements LayeredTable<string, KeyedSend> {
     const pages = this.#pages
     const first = firstThat(pages, (page) => page.orderAt(page.length - 1) >= order)
     for (let at = first; at < pages.length; at += 1) {
-      const page = inBounds(pages[at])
+      const page = pages[at] ?? outOfBounds()
       for (let slot = page.slotFrom(order); slot < page.length; slot += 1) {
         if (!page.isLive(slot)) continue
         const { key, value } = page.load(slot, loose)
@@ -254,7 +254,7 @@ export class KeyTable implements LayeredTable<string, KeyedSend> {
   /** Replaces a page and its small neighbours with a new page of their live rows. Frozen views keep the old pages. */
   #compact(at: number): void {
     const [pages, index] = [this.#pages, this.#usedIndex]
-    let [first, end, live] = [at, at + 1, inBounds(pages[at]).live]
+    let [first, end, live] = [at, at + 1, (pages[at] ?? outOfBounds()).live]
     const fits = (page: KeyPage | undefined): page is KeyPage =>
       page !== undefined && live + page.live <= mergedRowsMax
     for (let page = pages[first - 1]; fits(page); page = pages[--first - 1]) live += page.live

@@ -1,7 +1,7 @@
 // Stores columns of integers in as few bits as their ranges need. Each column has a base and a width, and holds its
 // values as distances from the base ("frame of reference" encoding). Neighbouring rows of a log have similar times and
 // offsets, so most columns need only one or two bytes. key-page.ts keeps the numbers of its rows here.
-import { inBounds, invariant, required } from '../../observe/invariants.ts'
+import { invariant, outOfBounds } from '../../observe/invariants.ts'
 
 interface PackedColumn {
   /** The smallest value that the column can hold. */
@@ -28,22 +28,22 @@ export class PackedColumns {
   }
 
   get(row: number, column: number): number {
-    const { base, width, start } = inBounds(this.#columns[column])
+    const { base, width, start } = this.#columns[column] ?? outOfBounds()
     return base + readBits(this.#bytes, 8 * start + row * width, width)
   }
 
   /** Appends a row, which must fit the capacity. Its values must be safe integers that are not negative. */
   push(values: ArrayLike<number>): void {
     invariant(this.#length < this.#capacity, 'packed columns have room for a row')
-    let at = 0
-    for (const column of this.#columns) {
-      const value = required(values[at++], 'a row has a value for each column')
+    for (let at = 0; at < values.length; at += 1) {
+      const column = this.#columns[at] ?? outOfBounds()
+      const value = values[at] ?? outOfBounds()
       invariant(value >= 0 && Number.isSafeInteger(value), 'a packed value is a natural number')
       if (this.#length === 0) column.base = value
       if (!fits(column, value)) this.#widen(column, value)
     }
-    at = 0
-    for (const column of this.#columns) this.#put(this.#length, column, inBounds(values[at++]))
+    for (let at = 0; at < values.length; at += 1)
+      this.#put(this.#length, this.#columns[at] ?? outOfBounds(), values[at] ?? outOfBounds())
     this.#length += 1
   }
 
@@ -89,7 +89,7 @@ export class PackedColumns {
 const powersOfTwo = Float64Array.from({ length: 55 }, (_, exponent) => 2 ** exponent)
 
 function powerOfTwo(exponent: number): number {
-  return inBounds(powersOfTwo[exponent])
+  return powersOfTwo[exponent] ?? outOfBounds()
 }
 
 function fits({ base, width }: PackedColumn, value: number): boolean {
@@ -103,8 +103,8 @@ function readBits(bytes: Uint8Array, bit: number, width: number): number {
   for (let done = 0; done < width; ) {
     const shift = (bit + done) & 7
     const taken = Math.min(8 - shift, width - done)
-    value +=
-      ((inBounds(bytes[(bit + done) >>> 3]) >>> shift) & ((1 << taken) - 1)) * powerOfTwo(done)
+    const byte = bytes[(bit + done) >>> 3] ?? outOfBounds()
+    value += ((byte >>> shift) & ((1 << taken) - 1)) * powerOfTwo(done)
     done += taken
   }
   return value
@@ -115,7 +115,7 @@ function writeBits(bytes: Uint8Array, bit: number, width: number, value: number)
   for (let done = 0; done < width; ) {
     const shift = (bit + done) & 7
     const at = (bit + done) >>> 3
-    bytes[at] = inBounds(bytes[at]) | (((value / powerOfTwo(done)) & 0xff) << shift)
+    bytes[at] = (bytes[at] ?? outOfBounds()) | (((value / powerOfTwo(done)) & 0xff) << shift)
     done += 8 - shift
   }
 }

@@ -3,7 +3,7 @@
 // checkpoint uses a frozen view. Both work because a row's value is immutable, and each row records
 // the numbers of the changes that created and ended it.
 
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import { firstThat } from './first-that.ts'
 
 /** The operations on a part's rows, which both a table and a layer provide. */
@@ -115,9 +115,9 @@ export class Table<Key, Value> implements Rows<Key, Value> {
   /** Returns the oldest live row that was set by this change or a later one. */
   firstFrom(change: number): Row<Key, Value> | undefined {
     for (let page = this.#pageFrom(change); page < this.#pages.length; page += 1) {
-      const { rows } = inBounds(this.#pages[page])
+      const { rows } = this.#pages[page] ?? outOfBounds()
       for (let at = firstThat(rows, ({ began }) => began >= change); at < rows.length; at += 1) {
-        const row = inBounds(rows[at])
+        const row = rows[at] ?? outOfBounds()
         if (row.ended === 0) return row
       }
     }
@@ -140,7 +140,7 @@ export class Table<Key, Value> implements Rows<Key, Value> {
   }
 
   #pageFrom(change: number): number {
-    return firstThat(this.#pages, ({ rows }) => inBounds(rows[rows.length - 1]).began >= change)
+    return firstThat(this.#pages, ({ rows }) => (rows.at(-1) ?? outOfBounds()).began >= change)
   }
 
   #end(row: KeptRow<Key, Value>): void {

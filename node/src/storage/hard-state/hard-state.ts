@@ -4,7 +4,7 @@
 // disk is full, the write is retried until it succeeds. If a request has both hard state and
 // entries, storage.ts waits for this actor before it passes the entries to wal.ts.
 import type { Actor, ActorContext } from '@quorate/actors'
-import { inBounds, invariant } from '../../observe/invariants.ts'
+import { invariant, outOfBounds } from '../../observe/invariants.ts'
 import { type Disk, type DiskError, type DiskFile, type Done, mayPass } from '../disk/disk.ts'
 import { blockBytes } from '../log-files/wal-format.ts'
 import {
@@ -334,7 +334,7 @@ class HardStateFile {
     }
     const next = (): void => {
       while (failure === undefined && running < writesOutstandingMax && started < ranges.length) {
-        const { bytes, position } = inBounds(ranges[started])
+        const { bytes, position } = ranges[started] ?? outOfBounds()
         started += 1
         running += 1
         this.#file.write([bytes], position, written)

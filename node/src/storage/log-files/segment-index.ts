@@ -3,7 +3,7 @@
 // drops rows, so that the indexes of all its segments stay within one budget. Reads then start further before the
 // entry that they want.
 
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import { noTimestamp, unknownTimestamp } from '../log/record-timestamps.ts'
 import type { IndexRow, IndexRun } from './segment-format.ts'
 
@@ -60,7 +60,7 @@ export class SegmentIndex {
 
   /** Returns one value of the row with this number, which must exist. */
   cell(at: number, column: Column): number {
-    return inBounds(this.#cells[at * width + columns[column]])
+    return this.#cells[at * width + columns[column]] ?? outOfBounds()
   }
 
   row(at: number): IndexRow | undefined {

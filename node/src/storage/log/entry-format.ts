@@ -15,7 +15,7 @@ import {
 } from '@quorate/protocol'
 import { crc32cBetween } from '@quorate/protocol/private'
 import type { Chain, LogPoint } from '@quorate/raft'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import { nextChain, sameChain } from './chain.ts'
 import { sectionsOf } from './compound-entry.ts'
 import { decodeConfiguration } from './configuration-entry.ts'
@@ -154,7 +154,7 @@ function verifyRecords(entry: LogEntry): string | undefined {
   for (const piece of payload.pieces) {
     const end = Math.min(piece.length, batchStart.length - filled)
     for (let position = 0; position < end; position++)
-      batchStart[filled++] = inBounds(piece[position])
+      batchStart[filled++] = piece[position] ?? outOfBounds()
   }
   const view = batchStartView
   if (crc32cBetween(payload, batchCrcFrom, payload.byteLength) !== view.getUint32(17)) {

@@ -6,7 +6,7 @@
 
 import { QuorateError } from '@quorate/protocol'
 import { asError, mayFail } from '../../observe/background-work.ts'
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import { type Disk, type DiskError, type DiskFile, folderOf } from '../disk/disk.ts'
 import { Gatherer } from '../disk/gather.ts'
 import { backgroundPieceBytes, create } from '../disk/replace-file.ts'
@@ -308,7 +308,7 @@ export class SegmentRewrite {
 function piece(entries: readonly LogEntry[], from: number): readonly LogEntry[] {
   let to = from
   for (let bytes = 0; to < entries.length && bytes < backgroundPieceBytes; to += 1) {
-    bytes += inBounds(entries[to]).sizeBytes
+    bytes += (entries[to] ?? outOfBounds()).sizeBytes
   }
   return entries.slice(from, to)
 }

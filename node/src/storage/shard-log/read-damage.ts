@@ -4,7 +4,7 @@
 
 import { QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
-import { inBounds, invariant, required } from '../../observe/invariants.ts'
+import { invariant, outOfBounds, required } from '../../observe/invariants.ts'
 import type { DiskError } from '../disk/disk.ts'
 import { nextChain, sameChain } from '../log/chain.ts'
 import { type LogHole, segmentHole } from '../log/damage.ts'
@@ -171,7 +171,7 @@ export function notInside(log: ShardLogState, offset: number, done: ReadDone): R
     const first = entries.find(({ nextOffset }) => nextOffset >= 0)
     const hole =
       first !== undefined && first.baseOffset > offset
-        ? log.damaged.at(inBounds(entries[0]).index - 1)
+        ? log.damaged.at((entries[0] ?? outOfBounds()).index - 1)
         : undefined
     if (hole === undefined) done(error, previous, entries)
     else done(holeError(hole), previous, [])

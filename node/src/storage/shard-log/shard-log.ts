@@ -5,7 +5,7 @@
 
 import type { QuorateError } from '@quorate/protocol'
 import type { Configuration, LogPoint } from '@quorate/raft'
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import type { LogHole } from '../log/damage.ts'
 import { type LogEntry, type ShardId, type ShardKey, shardKey } from '../log/log-entry.ts'
 import type {
@@ -309,7 +309,7 @@ export class ShardLogState implements ShardLog {
   /** Records that the WAL has synced these entries, ignoring those truncated in the meantime. */
   markDurable(entries: readonly LogEntry[]): void {
     for (let position = entries.length - 1; position >= 0; position -= 1) {
-      const entry = inBounds(entries[position])
+      const entry = entries[position] ?? outOfBounds()
       if (entry.index <= this.durableIndex) return
       if (this.recordOf(entry) === undefined) continue
       this.durableIndex = entry.index

@@ -3,7 +3,7 @@
 // To keep allocation low, headers are written into a reused slab, and large payloads are passed by
 // reference. wal-format.ts has the layout.
 
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import { Gatherer } from '../disk/gather.ts'
 import { emptyChain } from '../log/chain.ts'
 import { entryHeaderBytes, writeEntryHeader } from '../log/entry-format.ts'
@@ -139,11 +139,11 @@ export class WalBatch {
     placed: (entry: LogEntry, position: number) => void,
   ): number {
     const start = this.payloadBytes
-    const first = inBounds(work.entries[from])
+    const first = work.entries[from] ?? outOfBounds()
     let { chain } = first
     let to = from
     for (; to < work.entries.length; to += 1) {
-      const entry = inBounds(work.entries[to])
+      const entry = work.entries[to] ?? outOfBounds()
       if (entry.term !== first.term) break
       placed(entry, this.payloadBytes)
       writeEntryHeader(this.#payload.reserve(entryHeaderBytes), entry)

@@ -2,7 +2,7 @@
 // lists is returned either verified or as a missing entry. A damaged payload does not affect its
 // neighbours, because an intact header that continues the chain still identifies its entry.
 
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import { readBytesSync } from '../disk/read-bytes.ts'
 import { nextChain, sameChain } from '../log/chain.ts'
 import type { HoleEvidence } from '../log/damage.ts'
@@ -30,7 +30,7 @@ export function readBatchSync(batch: KnownBatch, evidence: HoleEvidence): WalRec
   const first = readOnce(batch, evidence)
   if (isWhole(first)) return first
   return readOnce(batch, evidence).map((second, at) =>
-    isWhole([second]) ? second : inBounds(first[at]),
+    isWhole([second]) ? second : (first[at] ?? outOfBounds()),
   )
 }
 
@@ -158,7 +158,7 @@ class RunReader {
   #lossOf(from: number, to: number): Loss {
     const loss = { evidence: this.#evidence, fileNumber: this.#fileNumber, from, to }
     for (let each = this.#entries.length - 1; each >= 0; each -= 1) {
-      const { index, term, chain, missing } = inBounds(this.#entries[each])
+      const { index, term, chain, missing } = this.#entries[each] ?? outOfBounds()
       if (missing !== true) break
       this.#entries[each] = missingEntry(index, term, loss, chain)
     }
