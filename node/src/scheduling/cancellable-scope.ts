@@ -49,7 +49,7 @@ export class CancellableScope implements TaskHost {
   }
 
   get isCancelled(): boolean {
-    return this.#lineage.some((scope) => scope.#isCancelled)
+    return this.#isCancelled || this.#lineage[1]?.isCancelled === true
   }
 
   /** Returns a scope that is cancelled with this one, and that can also be cancelled alone. */
@@ -139,7 +139,7 @@ export class CancellableScope implements TaskHost {
         if (step.done) return step.value
         wait = new RevocableWait()
         try {
-          const value = yield wait.around(step.value, resumer)
+          const value = yield wait.around(step.value, this, resumer)
           next = () => task.next(value)
         } catch (error) {
           if (this.isCancelled) throw error
@@ -171,10 +171,13 @@ function unwind(task: Task<unknown>): void {
 class RevocableWait {
   #resume: ((value: unknown) => void) | undefined
 
-  around(start: Wait<unknown>, resumer: Resumer): Wait<unknown> {
+  around(start: Wait<unknown>, owner: CancellableScope, resumer: Resumer): Wait<unknown> {
     const callback = this.#callback(resumer)
     return (resume, scope) => {
-      this.#resume = resume
+      // While `cancel` is at work, one task's `finally` block may end the wait of another that it has not reached yet.
+      this.#resume = (value) => {
+        if (!owner.isCancelled) resume(value)
+      }
       start(callback, scope)
     }
   }

@@ -7,6 +7,7 @@ import { expect, test } from 'vitest'
 import type { PartitionMessage } from '../../src/partition/interface/partition-message.ts'
 import { ActorTasks } from '../../src/partition/leader/actor-tasks.ts'
 import type { CancellableScope } from '../../src/scheduling/cancellable-scope.ts'
+import { Mutex } from '../../src/scheduling/mutex.ts'
 import {
   all,
   deadlineIn,
@@ -147,7 +148,7 @@ test('a finally block cannot resume a cancelled task, and cannot wait', () => {
   scope.child().start(logged(log, 'older', signal.wait()))
   scope.start(logged(log, 'newer', waitsAtEnd()))
   inActor(() => scope.cancel())
-  expect(log).toEqual(['older ended', 'newer ended'])
+  expect(log).toEqual(['newer ended', 'older ended'])
 })
 
 test('a child scope ends alone or with its parent', () => {
@@ -162,6 +163,24 @@ test('a child scope ends alone or with its parent', () => {
   expect(second.isCancelled).toBe(false)
   scope.cancel()
   expect(log).toEqual(['first ended', 'parent continued', 'parent ended', 'second ended'])
+})
+
+test('tasks take a mutex in order, and a cancelled one gives up its turn or its place', () => {
+  const { scope, pass, log } = leadership()
+  const mutex = new Mutex()
+  const scopes = ['a', 'b', 'c', 'd'].map((name) => {
+    const child = scope.child()
+    child.start(mutex.run(logged(log, name, sleep(10))))
+    return child
+  })
+  pass(5)
+  scopes[1]!.cancel()
+  pass(1)
+  scopes[0]!.cancel()
+  pass(10)
+  expect(log.splice(0)).toEqual(['a ended', 'c continued', 'c ended'])
+  pass(10)
+  expect(log).toEqual(['d continued', 'd ended'])
 })
 
 test('an uncaught exception fails the actor after the current message, unless a child scope takes it', () => {
