@@ -1,11 +1,14 @@
-// Tests passes that run concurrently with a read, with retention or with backpressure from storage. Guarantee 83.
+// Tests passes that run concurrently with a read, with retention, with backpressure from storage or with a change
+// of leader. Guarantee 83.
 import { decodeBatch, splitBatches } from '@quorate/protocol'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { topicConfig } from '../../src/metadata/topic-config.ts'
 import { KeyMap } from '../../src/partition/compaction/key-map.ts'
+import { CompactionPass } from '../../src/partition/compaction/pass.ts'
 import { planPass } from '../../src/partition/compaction/pass-plan.ts'
 import type { PartitionMachine } from '../../src/partition/machine/machine.ts'
 import type { Part, PartKind } from '../../src/partition/parts/part.ts'
+import { waitFor } from '../../src/scheduling/task.ts'
 import { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
 import { Storage } from '../../src/storage/storage.ts'
 import { fetchReply } from '../node/client.ts'
@@ -58,6 +61,37 @@ test.each([
     expect(rig.read()).toEqual(rig.latest())
   },
 )
+
+test('a pass ends with its leadership, and the same node can run the next one', () => {
+  const rig = new TableRig(3)
+  const { cluster } = rig
+  const steps: string[] = []
+  let resume: (() => void) | undefined
+  const stalled = vi.spyOn(CompactionPass.prototype, 'extendMap')
+  onTestFinished(() => stalled.mockRestore())
+  stalled.mockImplementationOnce(function* () {
+    try {
+      yield* waitFor((done) => {
+        resume = done
+      })
+      steps.push('continued')
+    } finally {
+      steps.push('ended')
+    }
+  })
+  rig.churn(10)
+  const leader = rig.state().node
+  expect([stalled.mock.calls.length, steps]).toEqual([1, []])
+  for (const other of cluster.names) if (other !== leader) cluster.network.cut(leader, other)
+  cluster.pass(3000)
+  resume!()
+  cluster.network.healAll()
+  cluster.until('the first leader leads again', () => rig.state().node === leader, 120_000)
+  rig.churn(20)
+  expect(steps).toEqual(['ended'])
+  // An earlier leader can have removed only records of the first ten batches.
+  expect(rig.read().length).toBeLessThan(200)
+})
 
 test('no pass covers only deleted records, whose segments retention may be removing', () => {
   const rollAt = (offset: number) => ({ index: offset, offset, logBytes: 1000 * offset })

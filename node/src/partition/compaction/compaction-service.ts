@@ -11,7 +11,8 @@ import { asError } from '../../observe/background-work.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import { encodeLogStart, type LogStart } from '../../replication/log-start.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
-import { runTask, type Task, waitFor } from '../../scheduling/task.ts'
+import type { CancellableScope } from '../../scheduling/cancellable-scope.ts'
+import { type Task, waitFor } from '../../scheduling/task.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import type { DeliveryService } from '../delivery/delivery-service.ts'
 import type { RetentionPins } from '../delivery/retention-pins.ts'
@@ -19,7 +20,6 @@ import { CompoundDraft } from '../held/compound-draft.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
 import type { KeepChange } from '../parts/keep-change.ts'
 import { kept } from '../parts/kept.ts'
-import type { LogReading } from '../reading/log-reads.ts'
 import {
   admissionOf,
   type LeaderContext,
@@ -27,7 +27,7 @@ import {
   type Obstacle,
 } from '../service/leader-service.ts'
 import { KeyMap } from './key-map.ts'
-import type { Compactor, NodeCompaction } from './node-compaction.ts'
+import type { NodeCompaction } from './node-compaction.ts'
 import { CompactionPass } from './pass.ts'
 import {
   blockingGroup,
@@ -57,8 +57,9 @@ export interface CompactionDependencies {
   retire(): void
 }
 
-/** The state of one run. To abandon the run, the service simply never resumes its task. */
 interface Run {
+  /** Cancelling this scope abandons the run. */
+  readonly scope: CancellableScope
   /** The options and the first readable offset that the run relies on. It is abandoned if either changes. */
   basis?: { readonly config: TopicConfig; readonly readableFrom: number }
   /** What the run appends to the log next: a copy of surviving records, the end of a segment, or a higher floor. */
@@ -78,7 +79,7 @@ const backpressureMs = 20
  */
 const obstaclePauseFactor = 50
 
-export class CompactionService implements LeaderService, Compactor {
+export class CompactionService implements LeaderService {
   readonly #leadership: LeaderContext
   readonly #dependencies: CompactionDependencies
   #run: Run | undefined
@@ -93,7 +94,6 @@ export class CompactionService implements LeaderService, Compactor {
   #mapped = { logBytes: 0, sizeBytes: 0 }
   #pausedUntilMs = 0
   #obstacle: Obstacle | undefined
-  #hasTurn = false
 
   constructor(leadership: LeaderContext, dependencies: CompactionDependencies) {
     this.#leadership = leadership
@@ -166,9 +166,9 @@ export class CompactionService implements LeaderService, Compactor {
     const run = this.#run
     if (run?.pending !== undefined) this.#leadership.proposeSoon()
     if (run?.waiting?.isOver() !== true) return
-    const { resume } = run.waiting
+    // The task continues in a message of its own, because `propose` calls this method in the middle of a proposal.
+    this.#leadership.runLater(run.waiting.resume)
     run.waiting = undefined
-    this.#inRun(run, resume)
   }
 
   propose(entries: EntryRun, admission: BatchAdmission): void {
@@ -209,29 +209,12 @@ export class CompactionService implements LeaderService, Compactor {
 
   /** Ends the current run, if there is one. What it has proposed stays valid. */
   abandon(): void {
-    if (this.#run === undefined) return
+    this.#run?.scope.cancel()
     this.#run = undefined
-    this.#hasTurn = false
-    this.#dependencies.node.leave(this)
   }
 
   close(): void {
-    this.abandon()
-    this.#dueLogBytes = Infinity
     this.#dependencies.node.takeMap(this)
-  }
-
-  takeTurn(): void {
-    const run = this.#run
-    this.#hasTurn = true
-    if (run !== undefined) this.#inRun(run, () => this.woken())
-  }
-
-  /** Runs a callback later, inside the partition actor, unless the run has been abandoned by then. */
-  #inRun(run: Run, callback: () => void): void {
-    this.#leadership.runLater(() => {
-      if (this.#run === run) callback()
-    })
   }
 
   /** Returns true if storage accepts survivors now. Otherwise, it makes the pass wait or ends it. */
@@ -251,32 +234,28 @@ export class CompactionService implements LeaderService, Compactor {
   }
 
   #start(): void {
-    const { clock, admission } = this.#leadership
+    const { clock, admission, scope } = this.#leadership
     if (admission === undefined || clock.monotonicMs() < this.#pausedUntilMs) return
-    const run: Run = {}
+    const run: Run = { scope: scope.child((error) => this.#failed(error)) }
     this.#run = run
-    const failed = (error: unknown): void => {
-      if (this.#run !== run) return
-      this.#pause()
-      // A read fails if retention has overtaken it, or because of damage, which is reported and repaired elsewhere.
-      if (error instanceof QuorateError) return
-      this.#dependencies.event('compaction.failed', { reason: asError(error).message })
-    }
-    const after = (): never => {
-      throw new Error('compaction sets no timers')
-    }
-    const scope = { host: { monotonicMs: () => clock.monotonicMs(), after }, failed }
-    runTask(scope, this.#work(run), () => {
-      this.abandon()
+    run.scope.start(this.#work(run), () => {
+      this.#run = undefined
       this.applied()
     })
   }
 
+  #failed(error: unknown): void {
+    this.#pause()
+    // A read fails if retention has overtaken it, or because of damage, which is reported and repaired elsewhere.
+    if (error instanceof QuorateError) return
+    this.#dependencies.event('compaction.failed', { reason: asError(error).message })
+  }
+
   *#work(run: Run): Task {
     const { machine } = this.#leadership
-    const { node, whenCaughtUp } = this.#dependencies
+    const { node, whenCaughtUp, retire } = this.#dependencies
     // Catch up with the metadata first. With outdated options, the pass could remove records that must be kept.
-    yield* waitFor((resume) => whenCaughtUp(() => this.#inRun(run, resume)))
+    yield* waitFor((resume) => whenCaughtUp(resume))
     yield* this.#until(run, () => this.#uncommitted.length === 0)
     const config = this.#leadership.config()
     // If this run ends before it sets the real value below, the next `tick` makes another run due.
@@ -296,9 +275,9 @@ export class CompactionService implements LeaderService, Compactor {
     this.#dueLogBytes = machine.logBytes + stepBytes
     yield* this.#until(run, () => this.#uncommitted.length === 0)
     if (!this.#isWorthMapping(this.#facts(config))) return
-    node.enter(this)
-    yield* this.#until(run, () => this.#hasTurn)
-    yield* this.#compact(run, config)
+    yield* node.turns.run(this.#compact(run, config))
+    yield* this.#until(run, () => this.#uncommitted.length === 0)
+    retire()
   }
 
   /** Returns true if the open segment has records that would be due for a periodic pass if it were closed. */
@@ -320,7 +299,7 @@ export class CompactionService implements LeaderService, Compactor {
 
   *#compact(run: Run, config: TopicConfig): Task {
     const { machine, clock, probe } = this.#leadership
-    const { node, event, retire } = this.#dependencies
+    const { node, event, level } = this.#dependencies
     const from = uncoveredFrom(machine)
     const stored = node.takeMap(this)
     const mappable = mappablePoint(this.#facts(config))
@@ -331,9 +310,8 @@ export class CompactionService implements LeaderService, Compactor {
     const read = (byteLength: number): void => {
       node.counts.readBytes += byteLength
     }
-    const { level } = this.#dependencies
     const pass = new CompactionPass(
-      { leadership: this.#contextOf(run), probe, level, event, keep, read },
+      { leadership: this.#leadership, probe, level, event, keep, read },
       map,
     )
     yield* pass.extendMap(mappable.offset)
@@ -349,26 +327,6 @@ export class CompactionService implements LeaderService, Compactor {
     else {
       const nowMs = clock.monotonicMs()
       this.#pausedUntilMs = nowMs + Math.max(retryMs, obstaclePauseFactor * (nowMs - startedMs))
-    }
-    this.#hasTurn = false
-    node.leave(this)
-    yield* this.#until(run, () => this.#uncommitted.length === 0)
-    retire()
-  }
-
-  /** Returns the leader's context for a pass. It drops the pass's callbacks once the run has been abandoned. */
-  #contextOf(run: Run): LogReading {
-    const leadership = this.#leadership
-    const { host, machine, decoder } = leadership
-    const guarded = (step: () => void) => (): void => {
-      if (this.#run === run) step()
-    }
-    return {
-      host,
-      machine,
-      decoder,
-      runLater: (step) => leadership.runLater(guarded(step)),
-      runPaced: (step) => leadership.runPaced(guarded(step)),
     }
   }
 

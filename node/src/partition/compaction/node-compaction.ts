@@ -3,33 +3,20 @@
 // passes need.
 
 import { limits } from '../../limits/limits.ts'
+import { Mutex } from '../../scheduling/mutex.ts'
 import type { KeyMap } from './key-map.ts'
 
-export interface Compactor {
-  /** Called when it is this leader's turn. It must call `leave` when it has finished. */
-  takeTurn(): void
-}
+/** The compaction service of one leader. */
+type Compactor = object
 
 export class NodeCompaction {
   /** The bytes that compaction has read from logs and appended to them since this node started. */
   readonly counts = { readBytes: 0, copiedBytes: 0 }
-  /** The leaders that want to run a pass, in order. The first has the turn. */
-  readonly #queue = new Set<Compactor>()
+  /** A leader holds this mutex for the duration of its pass. */
+  readonly turns = new Mutex()
   /** The maps that are not in use, least recently used first. */
   readonly #maps = new Map<Compactor, KeyMap>()
   #mapBytes = 0
-
-  /** Queues a leader for its turn, which may begin during the call. */
-  enter(compactor: Compactor): void {
-    if (this.#queue.add(compactor).size === 1) compactor.takeTurn()
-  }
-
-  /** Ends a leader's turn, or its wait for one. */
-  leave(compactor: Compactor): void {
-    const [first, next] = this.#queue
-    this.#queue.delete(compactor)
-    if (first === compactor) next?.takeTurn()
-  }
 
   hasMap(compactor: Compactor): boolean {
     return this.#maps.has(compactor)

@@ -24,7 +24,6 @@ import { RangeBuilder, type Survivors } from './range-builder.ts'
 import { asWholeBatch, needsWholeBatch } from './whole-batches.ts'
 
 export interface PassDependencies {
-  /** Its `runLater` and `runPaced` drop their callbacks once the work has been abandoned. */
   readonly leadership: LogReading
   readonly probe: NodeProbe
   readonly level: Pick<ClusterLevel, 'has'>

@@ -27,7 +27,7 @@ export function needsWholeBatch(record: RawRecord): boolean {
 
 /** Returns a record of the batch `source` as a whole batch, or undefined if no batch can hold it. */
 export function* asWholeBatch(
-  { decoder, runLater }: LogReading,
+  { decoder }: LogReading,
   record: RawRecord,
   source: Chunks,
   isSourceValid: boolean,
@@ -39,7 +39,7 @@ export function* asWholeBatch(
   const compressions: Compression[] = original === 'zstd' ? ['zstd', 'gzip'] : ['gzip', 'zstd']
   for (const compression of compressions) {
     const bytes = yield* waitFor<Uint8Array | undefined>((resume) =>
-      decoder.deflate(aloneInBatch(record), compression, (bytes) => runLater(() => resume(bytes))),
+      decoder.deflate(aloneInBatch(record), compression, resume),
     )
     if (bytes !== undefined && batchHeaderBytes + bytes.byteLength <= maxKafkaBatchBytes)
       return wholeBatchRecord(
