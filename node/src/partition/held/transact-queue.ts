@@ -3,6 +3,8 @@
 // request is answered once. If leadership ends while its entry is uncommitted, the outcome is unknown.
 import type { ErrorCode, TransactResult } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
+import { required } from '../../observe/invariants.ts'
+import { type Task, waitFor } from '../../scheduling/task.ts'
 import type { HeldOperation, Transacted } from './node-holds.ts'
 
 export interface Request {
@@ -26,6 +28,12 @@ export function batchBytesOf(operation: HeldOperation): number {
 
 export function allRefused(operations: readonly unknown[], error: ErrorCode): TransactResult[] {
   return operations.map(() => ({ error }))
+}
+
+/** Waits for the result of a request that has one operation. */
+export function* transactOne(send: (done: Transacted) => void): Task<TransactResult> {
+  const [result] = yield* waitFor<readonly TransactResult[]>(send)
+  return required(result, 'each operation has a result')
 }
 
 export class TransactQueue {

@@ -4,7 +4,7 @@
 
 import { murmur2, QuorateError, type Selector, type WalkedBatch } from '@quorate/protocol'
 import { groupBy } from '@quorate/protocol/private'
-import type { Respond } from '../../api/request.ts'
+import { type Task, waitFor } from '../../scheduling/task.ts'
 import type { Cursor } from '../cursors/cursor.ts'
 import { isFilterable, type RecordTest, recordTest } from '../leases/header-filter.ts'
 import { findPosition, type OffsetsAnswer } from '../reading/positions.ts'
@@ -81,27 +81,20 @@ export class Choice {
   }
 }
 
-export function findChoice(
-  leadership: LeaderContext,
-  selector: Selector,
-  done: Respond<Choice>,
-): void {
-  const { sinceMs, untilMs } = selector
-  const at = (timeMs: number | undefined, otherwise: number, then: (offset: number) => void) => {
-    if (timeMs === undefined || selector.byTimestamp) then(otherwise)
-    else {
-      const found = (answer: OffsetsAnswer): void => {
-        if ('error' in answer) done({ error: new QuorateError(answer.error) })
-        else then(answer.offset)
-      }
-      // Include records that Kafka's DeleteRecords has deleted. A native group still receives those that it has not
-      // handled yet.
-      findPosition(leadership, { timeMs }, found, { includesDeleted: true })
-    }
-  }
-  at(sinceMs, 0, (from) =>
-    at(untilMs, leadership.machine.nextOffset, (to) =>
-      done({ value: new Choice(selector, { from, to }) }),
-    ),
+export function* findChoice(leadership: LeaderContext, selector: Selector): Task<Choice> {
+  const { sinceMs, untilMs } = selector.byTimestamp ? {} : selector
+  const from = sinceMs === undefined ? 0 : yield* offsetAt(leadership, sinceMs)
+  const to =
+    untilMs === undefined ? leadership.machine.nextOffset : yield* offsetAt(leadership, untilMs)
+  return new Choice(selector, { from, to })
+}
+
+function* offsetAt(leadership: LeaderContext, timeMs: number): Task<number> {
+  // Include records that Kafka's DeleteRecords has deleted. A native group still receives those that it has not
+  // handled yet.
+  const answer = yield* waitFor<OffsetsAnswer>((resume) =>
+    findPosition(leadership, { timeMs }, resume, { includesDeleted: true }),
   )
+  if ('error' in answer) throw new QuorateError(answer.error)
+  return answer.offset
 }

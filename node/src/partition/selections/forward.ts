@@ -21,8 +21,11 @@ import {
   type TransactResult,
 } from '@quorate/protocol'
 import { groupBy, separateHeaders } from '@quorate/protocol/private'
+import { required } from '../../observe/invariants.ts'
+import { all, type Task } from '../../scheduling/task.ts'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
+import { transactOne } from '../held/transact-queue.ts'
 import type { LeaderContext } from '../service/leader-service.ts'
 import type { ForwardTarget } from './order.ts'
 
@@ -50,88 +53,66 @@ export function forwardRoom(
   return { count: Math.max(1, Math.floor(bytes / (from.length + 64))), bytes }
 }
 
-/**
- * Forwards the records in one transaction. `done` may be called from outside the partition actor. If it gets
- * an error, the records were not forwarded, unless leadership has ended, in which case the outcome is
- * unknown.
- */
-export function runForward(
-  leadership: LeaderContext,
-  forward: Forward,
-  done: (error?: QuorateError) => void,
-): void {
+/** Forwards the records in one transaction. If it throws a QuorateError, they were not forwarded. */
+export function* runForward(leadership: LeaderContext, forward: Forward): Task {
   const { target, settle } = forward
   const { led, others } = target.held()
   const home = leadership.host.shard
   const held = led.get(shardKey(home))
-  if (held === undefined || !others.mayDecide(home.topicId)) {
-    done(new QuorateError('QUORATE_TIMEOUT', 'the forward must wait for a metadata change'))
-    return
-  }
+  if (held === undefined || !others.mayDecide(home.topicId))
+    throw new QuorateError('QUORATE_TIMEOUT', 'the forward must wait for a metadata change')
   const large = forward.records.find(
     (record) => batchHeaderBytes + recordByteLength(record) > heldBytesMax(target.topic.config),
   )
   if (large !== undefined) {
     const id = messageIdOf({ topic: forward.from, partition: home.partition, record: large })
     const detail = `record ${id} is larger than a quarter of the retention-bytes of topic ${target.topic.name}; raise that setting or forward to another topic`
-    done(new QuorateError('QUORATE_RECORD_TOO_LARGE', detail))
-    return
+    throw new QuorateError('QUORATE_RECORD_TOO_LARGE', detail)
   }
   const id = held.ownIds.next(target.draw)
   const shares = sharesOf(forward, home.partition)
-  if (shares instanceof QuorateError) {
-    done(shares)
-    return
-  }
   const participants = shares.map(({ shard }) => shard)
-  const giveUp = (result: TransactResult): void => {
+  const giveUp = (result: TransactResult): never => {
     if (result === 'aborted') held.ownIds.aborted(id)
     for (const shard of participants) others.transact(shard, [{ kind: 'drop', id }], () => {})
-    done(errorOf(result))
+    throw errorOf(result)
   }
-  const commit = (): void =>
-    held.transact(
-      [{ kind: 'commit', id, others: participants, batch: emptyChunks, settle }],
-      ([result]) => {
-        if (result === 'committed' || result === 'releasing') done()
-        else if (result === 'aborted' || result === 'lease-lost') giveUp(result)
-        else done(errorOf(result!))
-      },
-    )
-  const results: TransactResult[] = []
-  for (const { shard, batch } of shares) {
-    others.transact(shard, [{ kind: 'hold', id, home, part: 0, parts: 1, batch }], ([result]) => {
-      if (results.push(result!) < shares.length) return
-      const refusal = results.find((each) => each !== 'open')
-      if (refusal === undefined) commit()
-      else giveUp(refusal)
-    })
-  }
+  const hold = { kind: 'hold', id, home, part: 0, parts: 1 } as const
+  const holds = shares.map(({ shard, batch }) =>
+    transactOne((done) => others.transact(shard, [{ ...hold, batch }], done)),
+  )
+  const refusal = (yield* all(holds)).find((result) => result !== 'open')
+  if (refusal !== undefined) giveUp(refusal)
+  const commit = { kind: 'commit', id, others: participants, batch: emptyChunks, settle } as const
+  const result = yield* transactOne((done) => held.transact([commit], done))
+  if (result === 'aborted' || result === 'lease-lost') giveUp(result)
+  if (result !== 'committed' && result !== 'releasing') throw errorOf(result)
 }
 
 /**
  * Encodes one batch of copies for each target partition. Records without a key stay together, which keeps their order.
- * Returns an error if a batch is too large, because a Kafka producer's record may leave no room for the batch header.
+ * Throws if a batch is too large, because a Kafka producer's record may leave no room for the batch header.
  */
 function sharesOf(
   { target: { topic }, from, records }: Forward,
   partition: number,
-): { readonly shard: ShardId; readonly batch: Chunks }[] | QuorateError {
+): { readonly shard: ShardId; readonly batch: Chunks }[] {
   const { length } = topic.partitions
   const shares = groupBy(records, ({ key }) =>
     key === null ? partition % length : partitionForKey(key, length),
   )
   const idOf = (record: DecodedRecord): string => messageIdOf({ topic: from, partition, record })
   try {
-    return [...shares].map(([to, all]) => {
-      const copies = all.map((record) => copyOf(record, idOf(record)))
+    return [...shares].map(([to, share]) => {
+      const copies = share.map((record) => copyOf(record, idOf(record)))
       const batch = chunksOf(encodeBatch(copies, withoutProducer))
       return { shard: { topicId: topic.id, partition: to }, batch }
     })
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
-    const detail = `the batch that begins with ${idOf(records[0]!)} cannot be forwarded: ${error.detail}`
-    return new QuorateError(error.code, detail)
+    const first = required(records[0], 'a forward has a record')
+    const detail = `the batch that begins with ${idOf(first)} cannot be forwarded: ${error.detail}`
+    throw new QuorateError(error.code, detail)
   }
 }
 

@@ -6,6 +6,7 @@
 import { type DecodedRecord, QuorateError } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import { required } from '../../observe/invariants.ts'
+import { sleep, type Task, waitFor } from '../../scheduling/task.ts'
 import {
   afterRemoval,
   afterUnparking,
@@ -19,16 +20,11 @@ import { rangesOf } from '../cursors/offset-set.ts'
 import type { LedPartition } from '../leases/group-context.ts'
 import { LogScanner } from '../reading/log-reads.ts'
 import { GatheredEnds } from '../service/cursor-writer.ts'
+import { successOf } from '../service/leader-tasks.ts'
 import type { Choice } from './choice.ts'
 import { forwardRoom, runForward } from './forward.ts'
 import { changes, type Order, type SelectedGroup, type Suspension, takesOpen } from './order.ts'
 import { OpenWalk, ParkedWalk, type Room, type SelectedOffsets, type Walk } from './walks.ts'
-
-/**
- * The callback of a step. It may be called from outside the partition actor. Only the action `list` passes
- * `records`.
- */
-export type Stepped = (error?: QuorateError, records?: readonly DecodedRecord[]) => void
 
 const listBytesMax = 64 * 1024
 const drainPollMs = 10
@@ -75,16 +71,28 @@ export class Pass {
     return this.suspends && this.#epoch !== this.#group.epoch
   }
 
-  /** Runs one step, which acts on at most `count` records. */
-  step(count: number, done: Stepped): void {
-    if (this.#isOutdated) this.#begin(done)
-    else if (!this.#walk.reads) this.#find(count, done)
-    else {
-      this.#reading.read(this.#walk.position, (error) => {
-        if (error === undefined && !this.#isOutdated) this.#find(count, done)
-        else done(error)
-      })
+  /** Runs one step, which acts on at most `count` records, and returns them if the action is `list`. */
+  *step(count: number): Task<readonly DecodedRecord[]> {
+    const order = this.#order
+    if (!(yield* this.#prepare())) return []
+    const found = this.#walk.next(this.#roomFor(count))
+    const { offsets, records, unwanted, beside } = found
+    const isEmpty = offsets.length + unwanted.length + beside.uncut.length === 0
+    if (!isEmpty && changes(order)) {
+      if (takesOpen(order) && !this.suspends) {
+        this.#suspension = { sinceMs: this.#group.clock.monotonicMs(), offsets: new Set(offsets) }
+        return []
+      }
+      try {
+        yield* takesOpen(order) ? this.#remove(found) : this.#unpark(offsets)
+      } catch (error) {
+        // The step failed after the scan had moved past its records, so the scan must start again.
+        if (this.suspends) this.#epoch = undefined
+        throw error
+      }
     }
+    this.count += offsets.length
+    return order.action === 'list' ? records : []
   }
 
   /** Stops requiring that delivery is suspended. If the pass continues later, it waits for running handlers again. */
@@ -95,44 +103,28 @@ export class Pass {
     this.#walk = this.#newWalk()
   }
 
-  #begin(done: Stepped): void {
-    if (this.#group.endWindow(required(this.#suspension, 'the pass has suspended the group'))) {
-      this.#epoch = this.#group.epoch
-      this.#walk = this.#newWalk()
-      done()
-    } else this.#led.wakeAt({ wake: done }, this.#group.clock.monotonicMs() + drainPollMs)
+  /** Gets the scan ready for its next records. Returns false if that needs another step. */
+  *#prepare(): Task<boolean> {
+    if (this.#isOutdated) {
+      if (this.#group.endWindow(required(this.#suspension, 'the pass has suspended the group'))) {
+        this.#epoch = this.#group.epoch
+        this.#walk = this.#newWalk()
+      } else yield* sleep(drainPollMs)
+      return false
+    }
+    if (this.#walk.reads) yield* successOf((done) => this.#reading.read(this.#walk.position, done))
+    if (this.#isOutdated) return false
+    if (this.#group.isSteady) return true
+    // Wait for a pending reset to commit. Otherwise the next window would get replayed records twice: once from
+    // the cursor, and once through `unparked`.
+    yield* this.#committed()
+    return false
   }
 
   #newWalk(): Walk {
     const [group, choice, reading] = [this.#group, this.#choice, this.#reading]
     if (takesOpen(this.#order)) return new OpenWalk(group, choice, reading, this.suspends)
     return new ParkedWalk(group, choice, reading, this.#order.action === 'list')
-  }
-
-  #find(count: number, done: Stepped): void {
-    const order = this.#order
-    // Wait for a pending reset to commit. Otherwise the next window would get replayed records twice: once from
-    // the cursor, and once through `unparked`.
-    if (!this.#group.isSteady) {
-      this.#afterCommit(done)
-      return
-    }
-    const found = this.#walk.next(this.#roomFor(count))
-    const { offsets, records, unwanted, beside } = found
-    const taken: Stepped = (error) => {
-      if (error === undefined) this.count += offsets.length
-      // The step failed after the scan had moved past its records, so the scan must start again.
-      else if (this.suspends) this.#epoch = undefined
-      done(error, order.action === 'list' ? records : undefined)
-    }
-    const isEmpty = offsets.length + unwanted.length + beside.uncut.length === 0
-    if (isEmpty || !changes(order)) taken()
-    else if (!takesOpen(order)) this.#unpark(offsets, taken)
-    else if (this.suspends) this.#remove(found, taken)
-    else {
-      this.#suspension = { sinceMs: this.#group.clock.monotonicMs(), offsets: new Set(offsets) }
-      done()
-    }
   }
 
   #roomFor(count: number): Room {
@@ -157,16 +149,16 @@ export class Pass {
     return { ...removal, settled: [], ...ends.asField() }
   }
 
-  #remove(found: SelectedOffsets, done: Stepped): void {
+  *#remove(found: SelectedOffsets): Task {
     const { offsets, records } = found
     const { writer, group, cursor } = this.#group
     const { target, topic: from } = this.#order
     const change = { kind: 'remove', groupId: group.id, ...this.#removalOf(found) } as const
     const refusal = this.#unlessCompact(afterRemoval(cursor, change))
-    if (refusal !== undefined) done(refusal)
-    else if (target === undefined || offsets.length === 0) {
+    if (refusal !== undefined) throw refusal
+    if (target === undefined || offsets.length === 0) {
       writer.add(change)
-      this.#afterCommit(done)
+      yield* this.#committed()
     } else {
       const settle = (): 'done' | 'lost' => {
         // A reset, the group's removal or retention may have moved the cursor since the records were found.
@@ -174,27 +166,24 @@ export class Pass {
         writer.add(change)
         return 'done'
       }
-      runForward(this.#led.leadership, { target, from, records, settle }, done)
+      yield* runForward(this.#led.leadership, { target, from, records, settle })
     }
   }
 
-  #unpark(offsets: readonly number[], done: Stepped): void {
+  *#unpark(offsets: readonly number[]): Task {
     const group = this.#group
     const kind = this.#order.action === 'replay' ? 'unpark' : 'drop-parked'
     const ranges = rangesOf(offsets)
     const refusal = this.#unlessCompact(afterUnparking(group.cursor, ranges, kind === 'unpark'))
     if (refusal !== undefined) {
       this.#walk = this.#newWalk()
-      done(refusal)
-      return
+      throw refusal
     }
     group.writer.add({ kind, groupId: group.group.id, ranges })
-    this.#afterCommit((error) => {
-      // Retention may have deleted some of these records by the time the change is applied, so leave those out.
-      const open = offsets.filter((offset) => !group.cursor.passed.has(offset))
-      if (error === undefined && kind === 'unpark') group.unparked(open)
-      done(error)
-    })
+    yield* this.#committed()
+    // Retention may have deleted some of these records by the time the change is applied, so leave those out.
+    const open = offsets.filter((offset) => !group.cursor.passed.has(offset))
+    if (kind === 'unpark') group.unparked(open)
   }
 
   /**
@@ -215,9 +204,9 @@ export class Pass {
     )
   }
 
-  #afterCommit(done: Stepped): void {
-    this.#group.writer.afterCommit((isCommitted) =>
-      done(isCommitted ? undefined : new QuorateError('QUORATE_UNKNOWN_OUTCOME')),
-    )
+  /** Waits until the changes that the cursor writer has gathered are applied, and continues in that very moment. */
+  *#committed(): Task {
+    const isCommitted = yield* waitFor<boolean>((done) => this.#group.writer.afterCommit(done))
+    if (!isCommitted) throw new QuorateError('QUORATE_UNKNOWN_OUTCOME')
   }
 }

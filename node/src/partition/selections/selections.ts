@@ -12,9 +12,13 @@ import {
   recordByteLength,
   type SelectionReply,
 } from '@quorate/protocol'
-import type { CallResult, Respond } from '../../api/request.ts'
+import type { Respond } from '../../api/request.ts'
+import { oldestKey } from '../../observe/invariants.ts'
+import type { CancellableScope } from '../../scheduling/cancellable-scope.ts'
+import type { Task } from '../../scheduling/task.ts'
 import { shownHeadersMax } from '../decoding/batch-decoder.ts'
 import type { LedPartition } from '../leases/group-context.ts'
+import { outcomeOf, yieldToMailbox } from '../service/leader-tasks.ts'
 import { findChoice } from './choice.ts'
 import { changes, type Order, type SelectedGroup, takesOpen } from './order.ts'
 import { Pass } from './pass.ts'
@@ -24,12 +28,6 @@ interface Call {
   readonly name: string
   /** The monotonic time at which the command's last request was answered. */
   answeredMs: number
-}
-
-interface Request {
-  readonly order: Order
-  readonly untilMs: number
-  readonly done: Respond<SelectionReply>
 }
 
 const requestMs = 400
@@ -44,14 +42,17 @@ const listedBytesMax = 64 * 1024
 export class Selections {
   readonly #led: LedPartition
   readonly #group: SelectedGroup
+  /** Runs the requests. It ends with the group's delivery. */
+  readonly #scope: CancellableScope
   /** The commands in progress, by `Order.call`. */
   readonly #calls = new Map<string, Call>()
-  readonly #serving = new Set<Request>()
+  readonly #serving = new Set<Order>()
   #suspender: Call | undefined
 
   constructor(led: LedPartition, group: SelectedGroup) {
     this.#led = led
     this.#group = group
+    this.#scope = led.leadership.scope.child()
   }
 
   serve(order: Order, done: Respond<SelectionReply>): void {
@@ -61,11 +62,15 @@ export class Selections {
       done({ error: new QuorateError('QUORATE_IN_PROGRESS', detail) })
       return
     }
-    const request = { order, untilMs: nowMs + requestMs, done }
-    const known = this.#calls.get(order.call)
-    this.#serving.add(request)
-    if (known === undefined) this.#later(request, () => this.#begin(request))
-    else this.#later(request, () => this.#step(request, known, known.pass.count + order.limit))
+    this.#serving.add(order)
+    const forget = this.#scope.whenCancelled(() =>
+      done({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') }),
+    )
+    this.#scope.start(outcomeOf(this.#advance(order, nowMs + requestMs)), (outcome) => {
+      forget()
+      this.#serving.delete(order)
+      done(outcome)
+    })
   }
 
   /** Called periodically. Forgets the commands that have sent no request for `keptMs`. */
@@ -78,12 +83,11 @@ export class Selections {
   }
 
   close(): void {
-    const error = new QuorateError('QUORATE_UNKNOWN_OUTCOME')
-    for (const request of this.#serving) this.#answer(request, { error })
+    this.#scope.cancel()
   }
 
   #mustWait(order: Order, nowMs: number): boolean {
-    const others = [...this.#serving].map((request) => request.order)
+    const others = [...this.#serving]
     if (others.length >= callsMax || others.some(({ call }) => call === order.call)) return true
     if (!changes(order)) return false
     const other = this.#suspender === this.#calls.get(order.call) ? undefined : this.#suspender
@@ -91,60 +95,51 @@ export class Selections {
     return others.some(changes) || (takesOpen(order) && isSuspended)
   }
 
-  #begin(request: Request): void {
-    const { order } = request
-    const { counts, term, clock } = this.#group
-    findChoice(this.#led.leadership, order.selector, (choice) => {
-      if ('error' in choice) this.#answer(request, choice)
-      else if (this.#serving.has(request)) {
-        const pass = new Pass(this.#led, this.#group, order, choice.value)
-        counts.token += 1
-        const call = { pass, name: `${term}-${counts.token}`, answeredMs: clock.monotonicMs() }
-        if (order.action !== 'list') this.#calls.set(order.call, call)
-        if (this.#calls.size > callsMax) this.#calls.delete(this.#calls.keys().next().value!)
-        this.#step(request, call, order.limit)
-      }
-    })
-  }
-
-  /** Runs steps until the scan ends, has counted `countMax` records in total, or reaches the request's time limit. */
-  #step(request: Request, call: Call, countMax: number): void {
+  /** Runs steps until the scan ends, has counted `order.limit` more records, has listed some, or reaches `untilMs`. */
+  *#advance(order: Order, untilMs: number): Task<SelectionReply> {
+    const { leadership } = this.#led
+    // The request may have arrived while the actor was in the middle of applying an entry.
+    yield* yieldToMailbox(leadership)
+    const call = this.#calls.get(order.call) ?? (yield* this.#begin(order))
     const { pass } = call
-    if (pass.hasEnded || pass.count >= countMax) {
-      this.#reply(request, call)
-      return
+    const countMax = pass.count + order.limit
+    let listed: readonly DecodedRecord[] = []
+    try {
+      while (!pass.hasEnded && pass.count < countMax) {
+        if (pass.suspends) {
+          this.#suspender = call
+          this.#group.suspend(Number.POSITIVE_INFINITY)
+        }
+        listed = yield* pass.step(countMax - pass.count)
+        yield* yieldToMailbox(leadership)
+        if (listed.length > 0 || leadership.clock.monotonicMs() >= untilMs) break
+      }
+    } catch (error) {
+      // Resume delivery, so that a forward to an unavailable topic does not stall the group.
+      this.#rest(call, false)
+      throw error
     }
-    if (pass.suspends) {
-      this.#suspender = call
-      this.#group.suspend(Number.POSITIVE_INFINITY)
-    }
-    pass.step(countMax - pass.count, (error, listed) =>
-      this.#later(request, () => {
-        const isLate = this.#group.clock.monotonicMs() >= request.untilMs
-        if (error !== undefined) this.#fail(request, call, error)
-        else if (isLate || listed?.length) this.#reply(request, call, listed)
-        else this.#step(request, call, countMax)
-      }),
-    )
+    return this.#reply(order, call, listed)
   }
 
-  #reply(request: Request, call: Call, listed: readonly DecodedRecord[] = []): void {
+  *#begin(order: Order): Task<Call> {
+    const { counts, term, clock } = this.#group
+    const choice = yield* findChoice(this.#led.leadership, order.selector)
+    const pass = new Pass(this.#led, this.#group, order, choice)
+    counts.token += 1
+    const call = { pass, name: `${term}-${counts.token}`, answeredMs: clock.monotonicMs() }
+    if (order.action !== 'list') this.#calls.set(order.call, call)
+    if (this.#calls.size > callsMax) this.#calls.delete(oldestKey(this.#calls))
+    return call
+  }
+
+  #reply({ action, topic }: Order, call: Call, listed: readonly DecodedRecord[]): SelectionReply {
     const { count, startOffset, offset, endOffset, hasEnded: ended } = call.pass
-    const { action, topic } = request.order
     const gaps = this.#group.cursor.gaps.asField()
-    const value = { pass: call.name, count, startOffset, offset, endOffset, ...gaps, ended }
+    const reply = { pass: call.name, count, startOffset, offset, endOffset, ...gaps, ended }
     this.#rest(call, !ended)
     const records = listed.map((record) => this.#listed(topic, record))
-    this.#answer(request, { value: action === 'list' ? { ...value, records } : value })
-  }
-
-  /**
-   * Answers with the error and resumes delivery, so that a forward to an unavailable topic does not stall the
-   * group.
-   */
-  #fail(request: Request, call: Call, error: QuorateError): void {
-    this.#rest(call, false)
-    this.#answer(request, { error })
+    return action === 'list' ? { ...reply, records } : reply
   }
 
   #rest(call: Call, staysSuspended: boolean): void {
@@ -163,16 +158,5 @@ export class Selections {
     const isLarge =
       record.headers.length > shownHeadersMax || recordByteLength(record) > listedBytesMax
     return { ...place, ...(isLarge ? { headers: {}, large: true } : deadLetterContent(record)) }
-  }
-
-  /** Queues the callback in the partition actor. It is skipped if the request has been answered by then. */
-  #later(request: Request, run: () => void): void {
-    this.#led.leadership.runLater(() => {
-      if (this.#serving.has(request)) run()
-    })
-  }
-
-  #answer(request: Request, outcome: CallResult<SelectionReply>): void {
-    if (this.#serving.delete(request)) request.done(outcome)
   }
 }
