@@ -2,6 +2,8 @@
 import { type Message, TerminalError, topic, topics } from '@quorate/client'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DeadLetterIndex } from '../../src/partition/dead-letters/dead-letter-index.ts'
+import { OwnTransactionIds } from '../../src/partition/held/own-transaction-ids.ts'
+import { BatchReader } from '../../src/partition/reading/log-reads.ts'
 import {
   type Job,
   jobs,
@@ -35,6 +37,32 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
 }
 
 const copiesOf = ({ client }: Scene) => all(client.stream(dlq, { from: 'earliest', until: 'end' }))
+
+test('a move ends with its leadership, and the next leader copies the dead letter once', async () => {
+  const scene = await sceneOf(3)
+  const { cluster } = scene
+  const { each } = BatchReader.prototype
+  let resume: (() => void) | undefined
+  const reading = vi.spyOn(BatchReader.prototype, 'each')
+  const transactions = vi.spyOn(OwnTransactionIds.prototype, 'next')
+  onTestFinished(() => void vi.restoreAllMocks())
+  reading.mockImplementationOnce(function (this: BatchReader, items, visit, done) {
+    each.call(this, items, visit, (error) => {
+      resume = () => done(error)
+    })
+  })
+  await scene.send(1)
+  await scene.member('broken', once, fail)
+  await cluster.until(() => resume !== undefined)
+  await cluster.partition(await cluster.leader(jobs))
+  await cluster.advance('10s')
+  transactions.mockClear()
+  resume!()
+  await cluster.heal()
+  await cluster.advance('5s')
+  expect(transactions).not.toHaveBeenCalled()
+  expect(await copiesOf(scene)).toHaveLength(1)
+})
 
 test('a copy tells cause, attempts, stack and origin; a replay shows the record as it was', async () => {
   const scene = await sceneOf(1, 3)

@@ -33,7 +33,6 @@ export class DeadLetterIndex {
   readonly #leaving = new Set<number>()
   /** The ids of the groups whose `forget` change is not committed yet. */
   readonly #forgetting = new Set<number>()
-  #closed = false
 
   constructor(
     leadership: LeaderContext,
@@ -77,7 +76,7 @@ export class DeadLetterIndex {
     done: Respond<number>,
     reasonOf: (deadLetter: IndexedDeadLetter) => DiscardReason | undefined = () => 'dropped',
   ): void {
-    if (this.#closed) {
+    if (this.leadership.scope.isCancelled) {
       done({ error: new QuorateError('QUORATE_NOT_LEADER') })
       return
     }
@@ -130,10 +129,6 @@ export class DeadLetterIndex {
       this.#writer.add({ kind: 'forget', groupId })
       this.#writer.afterCommit(() => this.#forgetting.delete(groupId))
     }
-  }
-
-  close(): void {
-    this.#closed = true
   }
 }
 

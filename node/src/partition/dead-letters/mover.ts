@@ -23,18 +23,21 @@ import {
   type TransactResult,
 } from '@quorate/protocol'
 import { compactRecord, maxStoredBatchBytes } from '@quorate/protocol/private'
-import type { Respond } from '../../api/request.ts'
 import { type ClusterLevel, heldLevel, kafkaLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
+import { required } from '../../observe/invariants.ts'
+import { Mutex } from '../../scheduling/mutex.ts'
+import { sleep, type Task, waitFor } from '../../scheduling/task.ts'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import { resetsAt } from '../cursors/cursor.ts'
 import type { Failure } from '../cursors/failures.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
 import type { LedHolds, NodeHolds, OtherPartitions } from '../held/node-holds.ts'
+import { transactOne } from '../held/transact-queue.ts'
 import type { GroupContext, LedPartition } from '../leases/group-context.ts'
 import { sessionEnded } from '../leases/leases.ts'
 import { isLastAttempt } from '../leases/retry.ts'
@@ -42,6 +45,7 @@ import { cursors } from '../parts/cursors.ts'
 import { BatchReader, type ReadyBatch } from '../reading/log-reads.ts'
 import type { CursorWriter } from '../service/cursor-writer.ts'
 import { admissionOf, type LeaderContext } from '../service/leader-service.ts'
+import { outcomeOf, successOf, yieldToMailbox } from '../service/leader-tasks.ts'
 
 /** What a leader needs from its node to move and replay dead letters. */
 export interface MoveDependencies {
@@ -56,12 +60,6 @@ export interface MoveDependencies {
    * rate limit. Only feature levels below 6 need this. One request is in flight at a time.
    */
   readonly shareRate: (group: GroupRecord, shares: boolean) => void
-}
-
-interface Turn {
-  readonly notBeforeMs: number
-  /** The number of consecutive failed moves. */
-  readonly failures: number
 }
 
 /** The shortest pause between two moves of a group, so that dead letters arriving one by one are batched. */
@@ -84,9 +82,9 @@ export class Mover {
   readonly #node: MoverDependencies
   /** The partition's groups, by group id. The map is empty once leadership has ended. */
   readonly #sources: ReadonlyMap<number, Source>
-  /** The groups that may have dead letters, by group id, in the order in which they are served. */
-  readonly #turns = new Map<number, Turn>()
-  #isMoving = false
+  /** The ids of the groups that have a task in `#moveAll`. */
+  readonly #moving = new Set<number>()
+  readonly #turns = new Mutex()
 
   constructor(led: LedPartition, node: MoverDependencies, sources: ReadonlyMap<number, Source>) {
     this.#led = led
@@ -94,75 +92,69 @@ export class Mover {
     this.#sources = sources
   }
 
-  /** Schedules a move for a group whose applied cursor has dead letters. */
+  /** Starts to move the dead letters of a group, whose applied cursor has some. */
   add(groupId: number): void {
-    if (this.#turns.has(groupId)) return
-    const { clock, probe } = this.#led.leadership
-    const lateMs = probe.provoke('delivery.move-late') ? 2 * limits.maintainIntervalMs : 0
-    const notBeforeMs = clock.monotonicMs() + lateMs
-    this.#turns.set(groupId, { notBeforeMs, failures: 0 })
-    this.#led.wakeAt(this, notBeforeMs)
+    if (this.#moving.has(groupId)) return
+    this.#moving.add(groupId)
+    this.#led.leadership.scope.start(this.#moveAll(groupId))
   }
 
-  /**
-   * Starts the next due move. Also called periodically, because no event fires when the cluster reaches feature
-   * level 4, which moves require.
-   */
-  wake(): void {
-    if (this.#isMoving || !this.#node.level.has(heldLevel)) return
-    const nowMs = this.#led.leadership.clock.monotonicMs()
-    for (const [groupId, { notBeforeMs, failures }] of this.#turns) {
+  *#moveAll(groupId: number): Task {
+    const isLate = this.#led.leadership.probe.provoke('delivery.move-late')
+    yield* sleep(isLate ? 2 * limits.maintainIntervalMs : 0)
+    // This loop polls, because no event fires when the cluster reaches the feature level that moves require.
+    while (!this.#node.level.has(heldLevel)) yield* sleep(limits.maintainIntervalMs)
+    for (let failures = 0; this.#withDeadLetters(groupId) !== undefined; ) {
+      const outcome = yield* outcomeOf(this.#turns.run(this.#move(groupId)))
       const source = this.#sources.get(groupId)
-      if (notBeforeMs > nowMs) this.#led.wakeAt(this, notBeforeMs)
-      else if (!source?.cursor.failures.dead.length) this.#turns.delete(groupId)
-      else {
-        this.#isMoving = true
-        this.#move(source, (error) => this.#ended(source, error ? failures + 1 : 0, error))
-        return
+      failures = 'error' in outcome ? failures + 1 : 0
+      // A group at `limits.failingRecordsMax` can deliver again, now that its cursor has fewer failures.
+      if ('value' in outcome) source?.wake()
+      else if (failures === toldFailures && source !== undefined) {
+        const fields = { consumerGroup: source.group.name, error: outcome.error.message }
+        this.#led.event('group.dead-letters-wait', fields)
       }
+      yield* sleep(Math.min(pauseMsMin * 2 ** failures, pauseMsMax))
     }
+    this.#moving.delete(groupId)
   }
 
-  #move(source: Source, done: (error?: QuorateError) => void): void {
+  #withDeadLetters(groupId: number): Source | undefined {
+    const source = this.#sources.get(groupId)
+    return source?.cursor.failures.dead.length ? source : undefined
+  }
+
+  /** Moves the first dead letters of a group, or creates the topic for them. Throws a QuorateError if that fails. */
+  *#move(groupId: number): Task {
     const { leadership, writer } = this.#led
-    const { host } = leadership
-    const { moves } = this.#node
-    const { id: groupId, name, topicId } = source.group
+    // The previous move hands over its turn while the actor is still applying its commit.
+    yield* yieldToMailbox(leadership)
+    const source = this.#withDeadLetters(groupId)
+    if (source === undefined) return
+    const { shard } = leadership.host
+    const { moves, level } = this.#node
+    const { name, topicId } = source.group
     const { state } = this.#node.metadata()
     const { led, others } = moves.held()
-    const held = led.get(shardKey(host.shard))
+    const held = led.get(shardKey(shard))
     const [from, target] = [state.topics.get(topicId), letterTopicOf(state, name)]
-    const isReady = topicId !== host.shard.topicId || others.mayDecide(topicId)
-    if (!state.topicIds.has(letterTopicName(name))) moves.createTopic(source.group, done)
-    else if (!isReady || held === undefined || from === undefined || target === undefined)
-      done(new QuorateError('QUORATE_TIMEOUT', 'the move must wait for a metadata change'))
-    else {
-      const way = {
-        topic: from.name,
-        homeId: moves.clientIdOf(target.id),
-        bytesMax: heldBytesMax(target.config),
-        copyBytesMax: this.#node.level.has(kafkaLevel) ? maxStoredBatchBytes : maxLetterBatchBytes,
-      }
-      readCopies(leadership, source, way, (copies) => {
-        const id = held.ownIds.next(moves.draw)
-        const to = { topicId: target.id, partition: 0 }
-        if ('error' in copies) done(copies.error)
-        else runMove({ held, writer, others }, { ...copies.value, id, groupId, to }, done)
-      })
-    }
-  }
-
-  #ended({ group }: Source, failures: number, error: QuorateError | undefined): void {
-    const nowMs = this.#led.leadership.clock.monotonicMs()
-    const notBeforeMs = nowMs + Math.min(pauseMsMin * 2 ** failures, pauseMsMax)
-    this.#isMoving = false
-    this.#turns.delete(group.id)
-    this.#turns.set(group.id, { notBeforeMs, failures })
-    this.#led.wakeAt(this, nowMs)
-    // A group at `limits.failingRecordsMax` can deliver again, now that its cursor has fewer failures.
-    if (error === undefined) this.#sources.get(group.id)?.wake()
-    if (failures !== toldFailures) return
-    this.#led.event('group.dead-letters-wait', { consumerGroup: group.name, error: error!.message })
+    const isReady = topicId !== shard.topicId || others.mayDecide(topicId)
+    if (!state.topicIds.has(letterTopicName(name)))
+      return yield* successOf((done) => moves.createTopic(source.group, done))
+    if (!isReady || held === undefined || from === undefined || target === undefined)
+      throw new QuorateError('QUORATE_TIMEOUT', 'the move must wait for a metadata change')
+    const copies = yield* readCopies(leadership, source, {
+      topic: from.name,
+      homeId: moves.clientIdOf(target.id),
+      bytesMax: heldBytesMax(target.config),
+      copyBytesMax: level.has(kafkaLevel) ? maxStoredBatchBytes : maxLetterBatchBytes,
+    })
+    const id = held.ownIds.next(moves.draw)
+    const to = { topicId: target.id, partition: 0 }
+    const result = yield* runMove({ held, writer, others }, { ...copies, id, groupId, to })
+    if (result === 'aborted') held.ownIds.aborted(id)
+    const failure = failureOf(result)
+    if (failure !== undefined) throw failure
   }
 }
 
@@ -195,12 +187,7 @@ const readBytesMax = 16 * 1024 * 1024
  * copy. If a record cannot be decoded or its copy fits into no batch, the copy's value is the record's whole
  * stored batch. If that is too large as well, the copy has no value.
  */
-function readCopies(
-  leadership: LeaderContext,
-  source: Source,
-  way: Way,
-  done: Respond<Copies>,
-): void {
+function* readCopies(leadership: LeaderContext, source: Source, way: Way): Task<Copies> {
   const dead = source.cursor.failures.dead.slice(0, deadLettersMax)
   const reader = new BatchReader(leadership)
   const copies: RecordInput[] = []
@@ -212,13 +199,10 @@ function readCopies(
     const next = dead[copies.push(copy)]
     return reader.readBytes < readBytesMax || (next !== undefined && next.offset < batch.to)
   }
-  reader.each(dead, add, (error) => {
-    if (copies.length === 0) done({ error: error! })
-    else {
-      const batch = chunksOf(encodeBatch(copies, letterBatchFields))
-      done({ value: { failures: dead.slice(0, copies.length), batch } })
-    }
-  })
+  const error = yield* waitFor<QuorateError | undefined>((done) => reader.each(dead, add, done))
+  if (copies.length === 0) throw required(error, 'a read that yields no copy has failed')
+  const batch = chunksOf(encodeBatch(copies, letterBatchFields))
+  return { failures: dead.slice(0, copies.length), batch }
 }
 
 function copyOf(source: Source, way: Way, failure: Failure, batch: ReadyBatch): RecordInput {
@@ -275,34 +259,25 @@ interface Coordinator {
 /**
  * Runs one move as a transaction, with this leader as both client and coordinator. `$dlq.<group>` holds the
  * copies, and the commit removes the originals from their cursor. It commits only if they are still there, so
- * a move can be abandoned at any point and restarted by any leader. `done` may be called from outside the
- * partition actor. If `done` gets no error, the records have moved or are no longer dead.
+ * a move can be abandoned at any point and restarted by any leader.
  */
-function runMove(coordinator: Coordinator, move: Move, done: (error?: QuorateError) => void): void {
+function* runMove(coordinator: Coordinator, move: Move): Task<TransactResult> {
   const { held, others } = coordinator
   const { id, to, batch } = move
   const { shard } = held.leadership.host
   const commit = { kind: 'commit', id, settle: () => settle(coordinator, move) } as const
-  const end = (result: TransactResult): void => {
-    if (result === 'aborted') held.ownIds.aborted(id)
-    done(failureOf(result))
-  }
   // A replayed record is already in `$dlq.<group>`, so the transaction involves no other partition.
-  if (to.topicId === shard.topicId) {
-    held.transact([{ ...commit, others: [], batch }], ([result]) => end(result!))
-    return
-  }
-  others.transact(to, [{ kind: 'hold', id, home: shard, part: 0, parts: 1, batch }], ([hold]) => {
-    if (hold !== 'open') {
-      end(hold!)
-      return
-    }
-    held.transact([{ ...commit, others: [to], batch: emptyChunks }], ([result]) => {
-      const isRefused = result === 'aborted' || result === 'lease-lost'
-      if (isRefused) others.transact(to, [{ kind: 'drop', id }], () => {})
-      end(result!)
-    })
-  })
+  if (to.topicId === shard.topicId)
+    return yield* transactOne((done) => held.transact([{ ...commit, others: [], batch }], done))
+  const hold = { kind: 'hold', id, home: shard, part: 0, parts: 1, batch } as const
+  const state = yield* transactOne((done) => others.transact(to, [hold], done))
+  if (state !== 'open') return state
+  const result = yield* transactOne((done) =>
+    held.transact([{ ...commit, others: [to], batch: emptyChunks }], done),
+  )
+  const isRefused = result === 'aborted' || result === 'lease-lost'
+  if (isRefused) others.transact(to, [{ kind: 'drop', id }], () => {})
+  return result
 }
 
 /**

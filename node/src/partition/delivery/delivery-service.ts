@@ -250,7 +250,6 @@ export class DeliveryService implements LeaderService, LedPartition {
   close(): void {
     this.#closed = true
     this.#node.leading.delete(this)
-    this.#deadLetterIndex?.close()
     if (this.#deadLetterIndex !== undefined)
       this.#indexes.byTopicId.delete(this.leadership.host.shard.topicId)
     this.#deadLetterIndex = undefined
@@ -264,7 +263,6 @@ export class DeliveryService implements LeaderService, LedPartition {
   tick(): void {
     this.followMetadata()
     for (const group of this.#groups.values()) group.beginCounting()
-    this.#mover.wake()
     this.#deadLetterIndex?.tick(this.#node.metadata())
     this.batches.tidy()
     const nowMs = this.leadership.clock.monotonicMs()

@@ -41,7 +41,7 @@ test.each(['have', 'have not'])(
   async (moved: string) => {
     const scene = await backlogOf(6, { nodes: 3 })
     const { admin } = scene.client
-    const stalled = moved === 'have not' && vi.spyOn(Mover.prototype, 'wake').mockReturnValue()
+    const stalled = moved === 'have not' && vi.spyOn(Mover.prototype, 'add').mockReturnValue()
     for (const key of ['k1', 'k4']) await admin.parkGroup('g', { key })
     await bury(scene)
     await scene.send(1)
