@@ -78,8 +78,8 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a holder that was away never gets its part of a commit',
     patches: [
       inService(
-        '      this.#notifier.add(this.#proposed.shift()!)',
-        '{ this.#finished.push(this.#proposed[0].id); this.#notifier.add(this.#proposed.shift()) }',
+        'this.#notifier.add(takeApplied(this.#proposed, index))',
+        '{ const due = takeApplied(this.#proposed, index); this.#finished.push(...due.map(({ id }) => id)); this.#notifier.add(due) }',
       ),
       inService('this.#finished.push(...ids)', ''),
     ],
@@ -90,7 +90,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a transaction stays half readable long after a fault has ended',
     patches: [
       inPartition('held/commit-notifier')(
-        'Math.min(2 * participant.pauseMs + pauseMsMin, pauseMsMax)',
+        'Math.min(2 * pauseMs + pauseMsMin, pauseMsMax)',
         '12_000',
       ),
     ],

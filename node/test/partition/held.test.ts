@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { topicConfig } from '../../src/metadata/topic-config.ts'
 import { holds } from '../../src/partition/parts/holds.ts'
 import { batchWith, commit, HeldRig, half, hold, keyed, other } from './held-rig.ts'
@@ -146,6 +146,65 @@ describe('a home', () => {
     expect(results).toEqual(['releasing', 'releasing', 'aborted'])
     rig.asked.shift()!.answer('committed')
     expect(rig.transact({ kind: 'close' })).toEqual(['committed'])
+  })
+})
+
+describe('a leader that is deposed', () => {
+  /** Returns a leader of three replicas, and a function that lets time pass while a follower answers it. */
+  function leading() {
+    const rig = new HeldRig([1, 2, 3]).leadThree()
+    const lead = (timeMs: number) => {
+      for (let passedMs = 0; passedMs < timeMs; passedMs += 100) {
+        rig.ack()
+        rig.run(100)
+      }
+    }
+    return { rig, lead }
+  }
+
+  test.each(['before', 'after'])(
+    'answers a commit, and does not repeat a release that has failed %s',
+    (when) => {
+      const { rig } = leading()
+      const results = rig.transact(commit(rig.id(), 'a', [other]))
+      rig.ack()
+      const release = rig.asked.shift()!
+      if (when === 'before') release.answer({ error: 'QUORATE_TIMEOUT' })
+      rig.heartbeat(2)
+      expect(results).toEqual(['releasing'])
+      if (when === 'after') release.answer({ error: 'QUORATE_TIMEOUT' })
+      rig.run(500)
+      expect([rig.asked, rig.failures]).toEqual([[], []])
+    },
+  )
+
+  test('does not act on the answer about a transaction in doubt, and does not ask again', () => {
+    const { rig, lead } = leading()
+    rig.transact(hold(rig.id(500), 'a'))
+    lead(1500)
+    const transact = vi.spyOn(rig.led, 'transact')
+    rig.heartbeat(2)
+    rig.asked.shift()!.answer('aborted')
+    rig.run(2000)
+    expect([transact.mock.calls, rig.asked, rig.failures]).toEqual([[], [], []])
+  })
+
+  test('starts no further read of the held batches that it was releasing', () => {
+    const { rig, lead } = leading()
+    // A read covers 16 entries, so these batches need five reads, of which four are started at once.
+    for (let count = 0; count < 5; count += 1) {
+      rig.writeBundle([delayed('a', 100)])
+      for (let filler = 0; filler < 16; filler += 1) rig.transact(ask(rig.id()))
+      rig.ack()
+    }
+    const { log } = rig.fake
+    log.coldIndex = log.lastIndex
+    lead(200)
+    const reads = log.coldReads.splice(0)
+    rig.heartbeat(2)
+    for (const read of reads) read()
+    rig.settle()
+    expect([reads.length, log.coldReads, rig.failures]).toEqual([4, [], []])
   })
 })
 

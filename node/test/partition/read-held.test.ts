@@ -1,6 +1,7 @@
 import { chunksOf, joinChunks } from '@quorate/protocol'
 import { expect, test } from 'vitest'
 import { readHeld } from '../../src/partition/held/copy-queue.ts'
+import { runTask } from '../../src/scheduling/task.ts'
 import { EntryType } from '../../src/storage/log/log-entry.ts'
 
 /** Returns an entry whose held section is one byte, which has the value of its index. */
@@ -17,9 +18,10 @@ function start(indexes: number[]) {
   const results: unknown[] = []
   const read = ({ index }: { index: number }, _: unknown, done: (...all: unknown[]) => void) =>
     reads.push((fails) => done(undefined, undefined, fails ? [] : [entryAt(index)]))
-  readHeld(
-    { host: { log: { read } } as never, runLater: (run) => run() },
-    indexes.map((index) => ({ index, position: 0, byteLength: 1 })) as never,
+  const places = indexes.map((index) => ({ index, position: 0, byteLength: 1 }))
+  runTask(
+    { host: { monotonicMs: () => 0, after: () => {} }, failed: (error) => results.push(error) },
+    readHeld({ host: { log: { read } } as never }, places as never),
     (batches) => results.push(batches.map((batch) => batch && joinChunks(batch)[0])),
   )
   return { reads, results }

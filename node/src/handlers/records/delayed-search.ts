@@ -28,7 +28,7 @@ import { delays } from '../../partition/parts/delays.ts'
 import type { BatchPlace, Schedule } from '../../partition/parts/held-change.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
 import { timers } from '../../partition/parts/timers.ts'
-import { all, type Task, waitFor } from '../../scheduling/task.ts'
+import { all, type Task } from '../../scheduling/task.ts'
 import { shardKey } from '../../storage/log/log-entry.ts'
 import type { Needs } from '../common/context.ts'
 import { compareRanks, firstWithin } from '../common/page.ts'
@@ -175,7 +175,7 @@ export function* read(
   const byLeader = groupBy(candidates.entries(), ([, { held }]) => held)
   const reads = [...byLeader].map(([{ leadership }, own]) => {
     const places = own.map(([, { place }]) => place)
-    return waitFor<readonly (Chunks | undefined)[]>((done) => readHeld(leadership, places, done))
+    return readHeld(leadership, places)
   })
   const found = (yield* all(reads)).flat()
   for (const [index, [at]] of [...byLeader.values()].flat().entries()) {

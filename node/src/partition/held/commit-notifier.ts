@@ -4,6 +4,7 @@
 // sends all unreleased commits again.
 import { heldLimits, type TransactOperation, type TransactResult } from '@quorate/protocol'
 import { required } from '../../observe/invariants.ts'
+import { sleep, type Task, waitFor } from '../../scheduling/task.ts'
 import { type ShardId, type ShardKey, shardKey } from '../../storage/log/log-entry.ts'
 import type { Commit } from '../parts/commits.ts'
 import { transactionalIds } from '../parts/kafka-transactions.ts'
@@ -12,10 +13,8 @@ import type { OtherPartitions } from './node-holds.ts'
 
 interface Participant {
   readonly shard: ShardId
+  /** The commits that the participant has not released yet, in order. */
   ids: string[]
-  /** The earliest time for the next request. It is infinite while a request is in flight. */
-  notBeforeMs: number
-  pauseMs: number
 }
 
 const [pauseMsMin, pauseMsMax] = [20, 500]
@@ -26,7 +25,7 @@ export class CommitNotifier {
   readonly #released: (ids: readonly string[]) => void
   /** For each committed transaction, the number of participants that have not made its records readable yet. */
   readonly #unreleased = new Map<string, number>()
-  /** The participants that still have to be notified. Invariant: each has at least one transaction in `ids`. */
+  /** The participants that still have to be notified. Each has one task in `#notify`. */
   readonly #participants = new Map<ShardKey, Participant>()
   /** The callbacks of `whenReleased`, by transaction. */
   readonly #watchers = new Map<string, Set<() => void>>()
@@ -62,58 +61,48 @@ export class CommitNotifier {
     for (const done of watchers) done()
   }
 
-  /** Queues a commit for its participants. The commit's log entry must already be committed. */
-  add({ id, others }: Commit): void {
-    this.#unreleased.set(id, others.length)
-    for (const shard of others) {
-      const key = shardKey(shard)
-      const participant = this.#participants.get(key)
-      if (participant !== undefined) participant.ids.push(id)
-      else this.#participants.set(key, { shard, ids: [id], notBeforeMs: 0, pauseMs: 0 })
+  /** Notifies the participants of these commits, whose log entries must already be committed. */
+  add(commits: Iterable<Commit>): void {
+    const added: Participant[] = []
+    for (const { id, others } of commits) {
+      this.#unreleased.set(id, others.length)
+      for (const shard of others) {
+        const participant = this.#participants.get(shardKey(shard)) ?? { shard, ids: [] }
+        if (participant.ids.length === 0) added.push(participant)
+        participant.ids.push(id)
+        this.#participants.set(shardKey(shard), participant)
+      }
     }
+    for (const participant of added) this.#leadership.scope.start(this.#notify(participant))
   }
 
-  tell(): void {
-    for (const participant of this.#participants.values()) this.#tell(participant)
+  *#notify(participant: Participant): Task {
+    for (let pauseMs = 0; participant.ids.length > 0; ) {
+      if (pauseMs > 0) yield* sleep(pauseMs)
+      const ids = participant.ids.slice(0, heldLimits.operations)
+      const results = yield* this.#release(participant.shard, ids)
+      const again: string[] = []
+      const released: string[] = []
+      for (const [at, id] of ids.entries()) {
+        if (!holdsNothing(required(results[at], 'each operation has a result'))) again.push(id)
+        else if (this.#wasLast(id)) released.push(id)
+      }
+      this.#released(released)
+      for (const id of released) this.#endWatching(id)
+      participant.ids = again.concat(participant.ids.slice(ids.length))
+      pauseMs = again.length === 0 ? 0 : Math.min(2 * pauseMs + pauseMsMin, pauseMsMax)
+    }
+    this.#participants.delete(shardKey(participant.shard))
   }
 
-  #tell(participant: Participant): void {
-    const leadership = this.#leadership
-    if (leadership.clock.monotonicMs() < participant.notBeforeMs) {
-      leadership.wakeAt(participant.notBeforeMs)
-      return
-    }
-    participant.notBeforeMs = Number.POSITIVE_INFINITY
-    const isOfKafka = leadership.machine.part(transactionalIds).isUsed
-    const home = leadership.host.shard
-    const releases = participant.ids
-      .slice(0, heldLimits.operations)
-      .map(
-        (id): TransactOperation =>
-          isOfKafka ? { kind: 'kafka-release', id, home } : { kind: 'release', id },
-      )
-    this.#others.transact(participant.shard, releases, (results) => {
-      leadership.runLater(() => this.#answered(participant, results))
-    })
-  }
-
-  #answered(participant: Participant, results: readonly TransactResult[]): void {
-    if (this.#participants.size === 0) return
-    const again: string[] = []
-    const released: string[] = []
-    for (const [at, result] of results.entries()) {
-      const id = participant.ids[at]!
-      if (!holdsNothing(result)) again.push(id)
-      else if (this.#wasLast(id)) released.push(id)
-    }
-    this.#released(released)
-    for (const id of released) this.#endWatching(id)
-    participant.ids = again.concat(participant.ids.slice(results.length))
-    participant.pauseMs =
-      again.length === 0 ? 0 : Math.min(2 * participant.pauseMs + pauseMsMin, pauseMsMax)
-    participant.notBeforeMs = this.#leadership.clock.monotonicMs() + participant.pauseMs
-    if (participant.ids.length > 0) this.#tell(participant)
-    else this.#participants.delete(shardKey(participant.shard))
+  #release(participant: ShardId, ids: readonly string[]): Task<readonly TransactResult[]> {
+    const { machine, host } = this.#leadership
+    const isOfKafka = machine.part(transactionalIds).isUsed
+    const releases = ids.map(
+      (id): TransactOperation =>
+        isOfKafka ? { kind: 'kafka-release', id, home: host.shard } : { kind: 'release', id },
+    )
+    return waitFor((done) => this.#others.transact(participant, releases, done))
   }
 
   #wasLast(id: string): boolean {
@@ -124,7 +113,6 @@ export class CommitNotifier {
   }
 
   close(): void {
-    this.#participants.clear()
     for (const id of this.#watchers.keys()) this.#endWatching(id)
   }
 }

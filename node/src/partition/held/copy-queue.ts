@@ -5,7 +5,10 @@
 // not starve live sends.
 
 import { type Chunks, chunksOf, joinChunks, sliceChunks } from '@quorate/protocol'
+import { groupBy } from '@quorate/protocol/private'
+import { required } from '../../observe/invariants.ts'
 import type { LogStart } from '../../replication/log-start.ts'
+import { all, type Task, waitFor } from '../../scheduling/task.ts'
 import { sectionsOf } from '../../storage/log/compound-entry.ts'
 import { EntryType, type LogEntry } from '../../storage/log/log-entry.ts'
 import type { Storage } from '../../storage/storage.ts'
@@ -144,7 +147,7 @@ export class CopyQueue {
     }
     if (names.length === 0) return
     const round: Round = { names, next: 0, batches: undefined }
-    readHeld(this.#leadership, places, (batches) => {
+    this.#leadership.scope.start(readHeld(this.#leadership, places), (batches) => {
       round.batches = batches
       if (this.#round === round) this.#leadership.proposeSoon()
     })
@@ -237,52 +240,52 @@ const [nearEntries, readBytes] = [16, 256 * 1024]
 const readsInFlightMax = 4
 
 /**
- * Reads held batches from the log, reading each entry once. It calls `done` synchronously if all
+ * Reads held batches from the log, reading each entry once. It does not wait if all
  * entries are still in memory, as those of short transactions are. If a read fails, its batches
  * are undefined, and other batches may be too.
  */
-export function readHeld(
-  { host, runLater }: Pick<LeaderContext, 'host' | 'runLater'>,
+export function* readHeld(
+  { host }: Pick<LeaderContext, 'host'>,
   places: readonly BatchPlace[],
-  done: (batches: readonly (Chunks | undefined)[]) => void,
-): void {
+): Task<readonly (Chunks | undefined)[]> {
   const batches: (Chunks | undefined)[] = places.map(() => undefined)
-  const wanted = new Map<number, number[]>()
-  for (const [at, { index }] of places.entries()) {
-    if (wanted.get(index)?.push(at) === undefined) wanted.set(index, [at])
+  const wanted = groupBy(places.entries(), ([, { index }]) => index)
+  const take = ({ index, payload }: LogEntry, isKept: boolean): void => {
+    const { held } = required(sectionsOf(payload), 'a compound entry has sections')
+    for (const [at, place] of wanted.get(index) ?? []) batches[at] = batchAt(held, place, isKept)
   }
-  const waiting = spansOf([...wanted.keys()]).reverse()
-  let inFlight = 0
-  const take = (span: number[], entries: readonly LogEntry[], isKept: boolean): void => {
+  const spans = spansOf([...wanted.keys()]).reverse()
+  const length = Math.min(spans.length, readsInFlightMax)
+  yield* all(Array.from({ length }, () => readSpans(host.log, spans, take)))
+  return batches
+}
+
+/**
+ * Reads the last of `spans` until none is left, and passes each entry to `take`. `isKept` means that the entry was in
+ * memory. A failed read empties the list, which also stops the other tasks that share it.
+ */
+function* readSpans(
+  log: LeaderContext['host']['log'],
+  spans: number[][],
+  take: (entry: LogEntry, isKept: boolean) => void,
+): Task {
+  for (let span = spans.pop(); span !== undefined; span = spans.pop()) {
+    const from = { index: Math.min(...span) }
+    const limit = { index: Math.max(...span), bytes: readBytes }
+    const [entries, isKept] = yield* waitFor<[readonly LogEntry[], boolean]>((resume) => {
+      let isInline = true
+      log.read(from, limit, (_error, _previous, read) => resume([read, isInline]))
+      isInline = false
+    })
     const before = span.length
-    for (const { index, type, payload } of entries) {
-      if (index !== span[0] || type !== EntryType.compound) continue
-      const { held } = sectionsOf(payload)!
-      for (const at of wanted.get(span.shift()!)!) batches[at] = batchAt(held, places[at]!, isKept)
+    for (const entry of entries) {
+      if (entry.index !== span[0] || entry.type !== EntryType.compound) continue
+      take(entry, isKept)
+      span.shift()
     }
-    if (span.length === before) waiting.length = 0
-    else if (span.length > 0) waiting.push(span)
+    if (span.length === before) spans.length = 0
+    else if (span.length > 0) spans.push(span)
   }
-  const readEnded = (): void => {
-    inFlight -= 1
-    readOn()
-  }
-  const readOn = (): void => {
-    while (waiting.length > 0 && inFlight < readsInFlightMax) {
-      const span = waiting.pop()!
-      const limit = { index: span.at(-1)!, bytes: readBytes }
-      let inline = true
-      inFlight += 1
-      host.log.read({ index: span[0]! }, limit, (_error, _previous, entries) => {
-        take(span, entries, inline)
-        if (inline) inFlight -= 1
-        else runLater(readEnded)
-      })
-      inline = false
-    }
-    if (inFlight === 0) done(batches)
-  }
-  readOn()
 }
 
 /** Sorts log indexes, and splits them into groups that one read can cover. */

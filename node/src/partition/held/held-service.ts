@@ -22,6 +22,7 @@ import type { TabledPart } from '../parts/tabled-part.ts'
 import { timers } from '../parts/timers.ts'
 import type { CursorWriter } from '../service/cursor-writer.ts'
 import type { LeaderContext, LeaderService } from '../service/leader-service.ts'
+import { takeApplied } from '../service/take-applied.ts'
 import { followWindow } from './bundle-admission.ts'
 import { CommitNotifier } from './commit-notifier.ts'
 import { CompoundDraft } from './compound-draft.ts'
@@ -93,7 +94,6 @@ export class HeldService implements LeaderService, LedHolds {
    */
   readonly #finished: string[] = []
   #tidies = false
-  #closed = false
 
   constructor(leadership: LeaderContext, node: NodeHolds, cursors: CursorWriter, event: TellEvent) {
     this.leadership = leadership
@@ -137,11 +137,11 @@ export class HeldService implements LeaderService, LedHolds {
   }
 
   read(place: BatchPlace, done: (batch: Chunks | undefined) => void): void {
-    readHeld(this.leadership, [place], ([batch]) => done(this.#closed ? undefined : batch))
+    this.leadership.scope.start(readHeld(this.leadership, [place]), ([batch]) => done(batch))
   }
 
   transact(operations: readonly HeldOperation[], done: Transacted): void {
-    if (this.#closed || this.leadership.handingOver)
+    if (this.leadership.scope.isCancelled || this.leadership.handingOver)
       done(allRefused(operations, 'QUORATE_NOT_LEADER'))
     else if (this.#queue.isFull) done(allRefused(operations, 'QUORATE_OVERLOADED'))
     else if (operations.length === 0) done([])
@@ -188,16 +188,14 @@ export class HeldService implements LeaderService, LedHolds {
     this.#node.led.set(shardKey(host.shard), this)
     for (const hold of [...this.holds()].sort((one, other) => one.order - other.order))
       this.#follow(hold.id, undefined, hold)
-    for (const commit of machine.part(commits).unreleased()) {
-      probe.reached('held.commit-inherited')
-      this.#notifier.add(commit)
-    }
+    const inherited = [...machine.part(commits).unreleased()]
+    if (inherited.length > 0) probe.reached('held.commit-inherited')
+    this.#notifier.add(inherited)
   }
 
   applied(): void {
     const { index } = this.leadership.machine.applied
-    while (this.#proposed.length > 0 && this.#proposed[0]!.index <= index)
-      this.#notifier.add(this.#proposed.shift()!)
+    if (this.#proposed.length > 0) this.#notifier.add(takeApplied(this.#proposed, index))
     // If the last entry could not remove all expired keys and no other entry follows, continue without waiting for a tick.
     const { host, machine } = this.leadership
     if (
@@ -210,8 +208,7 @@ export class HeldService implements LeaderService, LedHolds {
 
   woken(): void {
     if (this.leadership.admission === undefined) return
-    this.#notifier.tell()
-    this.#resolver.tick()
+    this.#resolver.wake()
     this.#answer()
     const waiting = this.#releases.size + this.carrier.copies.size + this.#queue.gathered.length
     if (this.#due.tick() || waiting > 0 || this.#tidies) this.leadership.proposeSoon()
@@ -438,7 +435,6 @@ export class HeldService implements LeaderService, LedHolds {
   }
 
   close(): void {
-    this.#closed = true
     this.#node.led.delete(shardKey(this.leadership.host.shard))
     this.#node.backlogged.delete(this.leadership)
     this.#notifier.close()

@@ -2,6 +2,8 @@
 // and drops those that were not committed. It leaves a committed transaction alone until the
 // coordinator announces it, so that transactions are released in the order of their commits.
 import { heldLimits, type TransactResult } from '@quorate/protocol'
+import { required } from '../../observe/invariants.ts'
+import { sleep, spawn, type Task, waitFor } from '../../scheduling/task.ts'
 import {
   parseShardKey,
   type ShardId,
@@ -18,27 +20,33 @@ export class InDoubtResolver {
   readonly undecided = new Map<string, ShardId>()
   readonly #own: LedHolds
   readonly #others: OtherPartitions
+  /** The coordinators that have a task in `#ask`. */
   readonly #asked = new Set<ShardKey>()
-  #nextMs = 0
+  #isWatching = false
 
   constructor(own: LedHolds, others: OtherPartitions) {
     this.#own = own
     this.#others = others
   }
 
-  /** Asks the coordinators about overdue transactions at most once a second, and schedules the next wake-up. */
-  tick(): void {
-    if (this.undecided.size === 0) return
-    const { leadership } = this.#own
-    const nowMs = leadership.clock.monotonicMs()
-    if (nowMs >= this.#nextMs) {
-      this.#nextMs = nowMs + everyMs
-      this.#askOverdue()
-    }
-    leadership.wakeAt(this.#nextMs)
+  /** Starts to watch the deadlines. Call it after `undecided` has grown. */
+  wake(): void {
+    if (this.#isWatching || this.undecided.size === 0) return
+    this.#isWatching = true
+    this.#own.leadership.scope.start(this.#watch())
   }
 
-  #askOverdue(): void {
+  *#watch(): Task {
+    while (this.undecided.size > 0) {
+      for (const [coordinator, ids] of this.#overdue())
+        if (!this.#asked.has(coordinator)) yield* spawn(this.#ask(coordinator, ids))
+      yield* sleep(everyMs)
+    }
+    this.#isWatching = false
+  }
+
+  /** Returns the ids of the transactions that are past their deadline, by coordinator. */
+  #overdue(): Map<ShardKey, string[]> {
     const nowMs = this.#own.leadership.clusterTimeMs()
     const overdue = new Map<ShardKey, string[]>()
     for (const [id, coordinator] of this.undecided) {
@@ -46,23 +54,28 @@ export class InDoubtResolver {
       const key = shardKey(coordinator)
       if (overdue.get(key)?.push(id) === undefined) overdue.set(key, [id])
     }
-    for (const [coordinator, ids] of overdue)
-      if (!this.#asked.has(coordinator)) this.#ask(coordinator, ids)
+    return overdue
   }
 
-  #ask(coordinator: ShardKey, ids: string[]): void {
+  *#ask(coordinator: ShardKey, ids: string[]): Task {
     this.#asked.add(coordinator)
-    const queries = ids.splice(0, heldLimits.operations).map((id) => ({ kind: 'ask', id }) as const)
-    this.#others.transact(parseShardKey(coordinator), queries, (results) => {
+    while (ids.length > 0) {
+      const queries = ids
+        .splice(0, heldLimits.operations)
+        .map((id) => ({ kind: 'ask', id }) as const)
+      const results = yield* waitFor<readonly TransactResult[]>((done) =>
+        this.#others.transact(parseShardKey(coordinator), queries, done),
+      )
       const drops = queries
-        .filter((_query, at) => isAborted(results[at]!))
+        .filter((_query, at) => isAborted(required(results[at], 'each operation has a result')))
         .map(({ id }) => ({ kind: 'drop', id }) as const)
       if (drops.length > 0) this.#own.leadership.probe.reached('held.dropped-after-asking')
-      this.#own.transact(drops, ([first]) => {
-        if (ids.length > 0 && typeof first === 'string') this.#ask(coordinator, ids)
-        else this.#asked.delete(coordinator)
-      })
-    })
+      const [first] = yield* waitFor<readonly TransactResult[]>((done) =>
+        this.#own.transact(drops, done),
+      )
+      if (typeof first !== 'string') break
+    }
+    this.#asked.delete(coordinator)
   }
 }
 

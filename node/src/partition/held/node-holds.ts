@@ -90,7 +90,7 @@ export interface LedHolds {
    * If `visit` returns false, the records that come after that one, by due time and then by number, may be skipped.
    */
   visitDelayed(visit: (number: number, dueMs: number) => boolean): void
-  /** Reads a held batch. `done` gets undefined if the batch cannot be read at the moment. */
+  /** Reads a held batch. `done` gets undefined if it cannot be read now, and is not called if the leadership ends. */
   read(place: BatchPlace, done: (batch: Chunks | undefined) => void): void
 }
 

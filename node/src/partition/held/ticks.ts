@@ -150,7 +150,7 @@ export class Ticks {
     }
     this.#queued.splice(0, count)
     this.#isReading = true
-    readHeld(this.#leadership, records, (batches) => {
+    this.#leadership.scope.start(readHeld(this.#leadership, records), (batches) => {
       this.#isReading = false
       // The list is reversed, so that the earliest schedule is removed from its end.
       this.#loaded = records.map(({ number }, at) => ({ number, batch: batches[at] })).reverse()
