@@ -5,14 +5,14 @@
 import { type ErrorCode, QuorateError, readBatchHeader, type WalkedBatch } from '@quorate/protocol'
 import { VarintReader } from '@quorate/protocol/private'
 import type { CallResult } from '../../api/request.ts'
-import { invariant } from '../../observe/invariants.ts'
-import { runTask, type Task, type TaskScope, waitFor } from '../../scheduling/task.ts'
+import { runTask, type Task, waitFor } from '../../scheduling/task.ts'
 import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { TimestampSpan } from '../../storage/log/log-view.ts'
 import { noTimestamp, unknownTimestamp } from '../../storage/log/record-timestamps.ts'
 import { type KeptRange, kept } from '../parts/kept.ts'
 import type { LeaderContext } from '../service/leader-service.ts'
+import { outcomeOf } from '../service/leader-tasks.ts'
 import { readFailure, readRange } from './log-reads.ts'
 import { firstOffsetOf, type RawRecord } from './packed-records.ts'
 
@@ -35,7 +35,10 @@ const stepRecords = 16_384
  */
 const searchMsMax = 10_000
 
-/** The highest timestamps that searches have found in the ranges that were kept before feature level 8. */
+/**
+ * A memo of the highest timestamps that searches have found in the ranges that were kept before feature level 8. A range
+ * never changes, so its entry stays valid for as long as the range exists.
+ */
 const rangeTimestamps = new WeakMap<KeptRange, number>()
 
 /**
@@ -47,26 +50,16 @@ export function findTimestamp(
   wanted: number | 'highest',
   done: (answer: TimestampAnswer) => void,
 ): void {
-  const scope: TaskScope = {
-    host: {
-      monotonicMs: () => leadership.clock.monotonicMs(),
-      after: () => invariant(false, 'a search by timestamp sets no timer'),
-    },
-    // Each step runs in the partition's actor, which a defect must restart.
-    failed: (error) => {
-      throw error
-    },
+  const search = new TimestampSearch(leadership)
+  const task = outcomeOf(wanted === 'highest' ? search.highest() : search.first(wanted))
+  // Each step runs in the partition's actor, which a defect must restart.
+  const failed = (error: unknown): never => {
+    throw error
   }
-  runTask(scope, answerOf(new TimestampSearch(leadership), wanted), done)
-}
-
-function* answerOf(search: TimestampSearch, wanted: number | 'highest'): Task<TimestampAnswer> {
-  try {
-    return { found: yield* wanted === 'highest' ? search.highest() : search.first(wanted) }
-  } catch (error) {
-    if (!(error instanceof QuorateError)) throw error
-    return { error: error.code }
-  }
+  // A search reads only committed records, so it takes its time from the leadership's scope but does not end with it.
+  runTask({ host: leadership.scope, failed }, task, (outcome) =>
+    done('error' in outcome ? { error: outcome.error.code } : { found: outcome.value }),
+  )
 }
 
 class TimestampSearch {
