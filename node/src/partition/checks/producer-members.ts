@@ -14,6 +14,7 @@ import {
 } from '@quorate/protocol'
 import type { Caller } from '../../api/caller.ts'
 import { limits } from '../../limits/limits.ts'
+import { oldestKey } from '../../observe/invariants.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 
 interface MembersDependencies extends Omit<MemberDependencies, 'counts' | 'mayProduce'> {
@@ -119,8 +120,7 @@ export class ProducerMembers {
     this.#living.get(name)?.end()
     this.#living.delete(name)
     this.#ended.set(name, sequence)
-    if (this.#ended.size > limits.producerMembersMax)
-      this.#ended.delete(this.#ended.keys().next().value!)
+    if (this.#ended.size > limits.producerMembersMax) this.#ended.delete(oldestKey(this.#ended))
     this.#changed()
   }
 

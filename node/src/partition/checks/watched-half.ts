@@ -91,7 +91,8 @@ export class WatchedHalf implements Askable {
     }
     const member = this.#choose(hold, nowMs, isExhausted(hold.checks))
     const step = nextStep(hold.checks, nowMs - this.#checkedMs, member !== undefined)
-    if (step === 'ask') this.#ask(member!, false)
+    if (step === 'ask')
+      this.#ask(required(member, 'a check is due only if a member can be asked'), false)
     if (step === 'give-up') this.#giveUp(hold.checks, member === undefined)
     return step !== 'rest'
   }
@@ -112,7 +113,7 @@ export class WatchedHalf implements Askable {
     const asking = required(this.#asking, 'a member was chosen for the check')
     if (!this.confirm()) return
     const { members, topic, partition } = this.#dependencies
-    const { checks } = this.#undecided()!
+    const { checks } = required(this.#undecided(), 'a confirmed half message is undecided')
     const attempt = checks.count + 1
     this.#checkedMs = members.nowMs()
     asking.attempt = attempt

@@ -26,6 +26,7 @@ import {
   type LeaderService,
   type Obstacle,
 } from '../service/leader-service.ts'
+import { takeApplied } from '../service/take-applied.ts'
 import { KeyMap } from './key-map.ts'
 import type { NodeCompaction } from './node-compaction.ts'
 import { CompactionPass } from './pass.ts'
@@ -84,7 +85,7 @@ export class CompactionService implements LeaderService {
   readonly #dependencies: CompactionDependencies
   #run: Run | undefined
   /** The entries of this service that are not applied yet, oldest first. */
-  #uncommitted: { readonly index: number; readonly byteLength: number }[] = []
+  readonly #uncommitted: { readonly index: number; readonly byteLength: number }[] = []
   /**
    * The value of `logBytes` at which the next run starts. It is Infinity while the topic is not compacted, and after a run
    * that ended before it had scheduled the next one. `tick` then makes a run due again if the topic is compacted.
@@ -156,8 +157,7 @@ export class CompactionService implements LeaderService {
 
   applied(): void {
     const { applied, logBytes } = this.#leadership.machine
-    while (this.#uncommitted.length > 0 && this.#uncommitted[0]!.index <= applied.index)
-      this.#uncommitted.shift()
+    takeApplied(this.#uncommitted, applied.index)
     if (this.#run !== undefined) this.woken()
     else if (logBytes >= this.#dueLogBytes) this.#start()
   }

@@ -3,6 +3,7 @@
 
 import { allocate, type WalkedBatch } from '@quorate/protocol'
 import { type ClusterLevel, sizeLevel } from '../../limits/level.ts'
+import { required } from '../../observe/invariants.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import { resultOf, type Task, waitFor } from '../../scheduling/task.ts'
@@ -111,7 +112,8 @@ export class CompactionPass {
       source: Source,
     ): Task<number | undefined> {
       const { rolls, lastRoll } = machine
-      const roll = rolls[firstThat(rolls, ({ offset }) => offset > records[0]!.offset)] ?? lastRoll
+      const first = required(records[0], 'a walk visits at least one record at a time')
+      const roll = rolls[firstThat(rolls, ({ offset }) => offset > first.offset)] ?? lastRoll
       const recordsTimeMs = Math.max(0, roll.recordsTimeMs - machine.part(kept).jumpsMs)
       for (const original of records) {
         if (!survives(original)) continue
@@ -122,7 +124,7 @@ export class CompactionPass {
         coveredTo = one.to
       }
       const { baseOffset: offset, nextOffset, remedy } = source
-      if (remedy !== undefined && records.at(-1)!.offset === nextOffset - 1)
+      if (remedy !== undefined && records.at(-1)?.offset === nextOffset - 1)
         this.#dependencies.event('compaction.malformed-batch', { offset, nextOffset, remedy })
       return undefined
     }

@@ -6,7 +6,7 @@
 
 import { type Chunks, chunksOf, joinChunks, sliceChunks } from '@quorate/protocol'
 import { groupBy } from '@quorate/protocol/private'
-import { required } from '../../observe/invariants.ts'
+import { inBounds, required } from '../../observe/invariants.ts'
 import type { LogStart } from '../../replication/log-start.ts'
 import { all, type Task, waitFor } from '../../scheduling/task.ts'
 import { sectionsOf } from '../../storage/log/compound-entry.ts'
@@ -85,7 +85,7 @@ export class CopyQueue {
     const { names, batches } = round
     let byteLength = 0
     for (; round.next < names.length && byteLength < this.#uncommittedBytesMax; round.next += 1) {
-      const [name, bytes] = [names[round.next]!, batches[round.next]]
+      const [name, bytes] = [inBounds(names[round.next]), batches[round.next]]
       if (placeIn(draft, name) === undefined) {
         this.#leadership.probe.reached('held.ended-while-copied')
         continue
@@ -136,10 +136,14 @@ export class CopyQueue {
     let byteLength = 0
     while (this.size > 0 && byteLength < roundBytes) {
       if (this.#front.length === 0) [this.#front, this.#back] = [this.#back.reverse(), []]
-      const place = placeIn(draft, this.#front.at(-1)!)
+      const name = required(
+        this.#front.at(-1),
+        'a queue without a round has its names in the lists',
+      )
+      const place = placeIn(draft, name)
       // This batch's entry has not been appended to the log yet, so it cannot be read.
       if (place !== undefined && place.index > this.#leadership.host.log.lastIndex) break
-      const name = this.#front.pop()!
+      this.#front.pop()
       if (place === undefined) continue
       names.push(name)
       places.push(place)
@@ -196,7 +200,9 @@ export class Carrier {
     if (before === undefined || !rolls.some(({ index }) => index === before.index)) return undefined
     // A commit may have turned a queued batch into a delayed record. That changes its `HeldName`, so it has not been
     // copied.
-    const isClear = names.every((name) => placeIn(end, name)!.index > before.index)
+    const isClear = names.every(
+      (name) => required(placeIn(end, name), 'a held batch has a place').index > before.index,
+    )
     return isClear ? before : undefined
   }
 }
@@ -293,7 +299,7 @@ function spansOf(indexes: readonly number[]): number[][] {
   const spans: number[][] = []
   for (const index of indexes.toSorted((one, other) => one - other)) {
     const last = spans.at(-1)
-    if (last !== undefined && index < last[0]! + nearEntries) last.push(index)
+    if (last !== undefined && index < inBounds(last[0]) + nearEntries) last.push(index)
     else spans.push([index])
   }
   return spans

@@ -4,11 +4,12 @@
 
 import type { TransactResult } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { required } from '../../observe/invariants.ts'
+import { inBounds, required } from '../../observe/invariants.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import { type Delays, delays } from '../parts/delays.ts'
 import { schedules } from '../parts/schedules.ts'
 import type { LeaderContext } from '../service/leader-service.ts'
+import { takeApplied } from '../service/take-applied.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 import { backgroundBatches, CopyQueue, roundBatches } from './copy-queue.ts'
 import type { Reschedule } from './node-holds.ts'
@@ -118,8 +119,8 @@ export class DueRecords {
       if (record !== undefined) this.#heap.add(record.number, record.dueMs)
     }
     const { machine, admission } = this.#leadership
-    while (this.#rescheduled.length > 0 && this.#rescheduled[0]!.index <= machine.applied.index) {
-      const record = table.get(this.#rescheduled.shift()!.number)
+    for (const { number } of takeApplied(this.#rescheduled, machine.applied.index)) {
+      const record = table.get(number)
       if (record !== undefined) this.#heap.move(record.number, record.dueMs)
     }
     for (const number of this.#ticks.takeFinished()) {
@@ -179,12 +180,15 @@ export class DueHeap {
   /** Removes the earliest record and returns its number. The heap must not be empty. */
   takeFirst(): number {
     const first = required(this.#numbers[0], 'the heap is not empty')
-    const [number, dueMs] = [this.#numbers.pop()!, this.#dueMs.pop()!]
+    const [number, dueMs] = [inBounds(this.#numbers.pop()), inBounds(this.#dueMs.pop())]
     const { size } = this
     if (size === 0) return first
     let at = 0
     for (let child = 1; child < size; child = 2 * at + 1) {
-      if (child + 1 < size && this.#isBefore(child + 1, this.#numbers[child]!, this.#dueMs[child]!))
+      if (
+        child + 1 < size &&
+        this.#isBefore(child + 1, inBounds(this.#numbers[child]), inBounds(this.#dueMs[child]))
+      )
         child += 1
       if (!this.#isBefore(child, number, dueMs)) break
       at = this.#fill(at, child)
@@ -196,19 +200,21 @@ export class DueHeap {
 
   /** Visits the records from the root down. If `visit` returns false, the records below that one are skipped. */
   visit(visit: (number: number, dueMs: number) => boolean, at = 0): void {
-    if (at >= this.size || !visit(this.#numbers[at]!, this.#dueMs[at]!)) return
+    if (at >= this.size || !visit(inBounds(this.#numbers[at]), inBounds(this.#dueMs[at]))) return
     this.visit(visit, 2 * at + 1)
     this.visit(visit, 2 * at + 2)
   }
 
   #isBefore(at: number, number: number, dueMs: number): boolean {
-    return this.#dueMs[at] === dueMs ? this.#numbers[at]! < number : this.#dueMs[at]! < dueMs
+    return this.#dueMs[at] === dueMs
+      ? inBounds(this.#numbers[at]) < number
+      : inBounds(this.#dueMs[at]) < dueMs
   }
 
   /** Moves the element at `from` into the free slot, and returns the slot that it vacated. */
   #fill(free: number, from: number): number {
-    this.#numbers[free] = this.#numbers[from]!
-    this.#dueMs[free] = this.#dueMs[from]!
+    this.#numbers[free] = inBounds(this.#numbers[from])
+    this.#dueMs[free] = inBounds(this.#dueMs[from])
     return from
   }
 }

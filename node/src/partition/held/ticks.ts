@@ -111,12 +111,10 @@ export class Ticks {
     if (this.#loaded.length === 0) this.#read(draft)
     if (this.#isReading) return
     const proposal: Proposal = { index: 0, steps: 0, byteLength: 0, finished: [], skips: [] }
-    while (
-      this.#loaded.length > 0 &&
-      proposal.steps < roundSteps &&
-      proposal.byteLength < roundBytes
-    ) {
-      if (this.#step(this.#loaded.at(-1)!, draft, proposal)) this.#loaded.pop()
+    while (proposal.steps < roundSteps && proposal.byteLength < roundBytes) {
+      const loaded = this.#loaded.at(-1)
+      if (loaded === undefined) break
+      if (this.#step(loaded, draft, proposal)) this.#loaded.pop()
     }
     this.#uncommitted = proposal
     // Without a log entry, no commit would cause the next call.
@@ -137,12 +135,9 @@ export class Ticks {
   #read(draft: CompoundDraft): void {
     const records: (BatchPlace & { readonly number: number })[] = []
     let [count, byteLength] = [0, 0]
-    for (
-      ;
-      count < Math.min(this.#queued.length, roundSteps) && byteLength < roundBytes;
+    for (const number of this.#queued) {
+      if (count >= roundSteps || byteLength >= roundBytes) break
       count += 1
-    ) {
-      const number = this.#queued[count]!
       const record = draft.part(delays).get(number)
       if (record === undefined) this.#finished.push(number)
       else records.push(record)

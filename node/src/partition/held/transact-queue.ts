@@ -3,8 +3,9 @@
 // request is answered once. If leadership ends while its entry is uncommitted, the outcome is unknown.
 import type { ErrorCode, TransactResult } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { required } from '../../observe/invariants.ts'
+import { inBounds, required } from '../../observe/invariants.ts'
 import { type Task, waitFor } from '../../scheduling/task.ts'
+import { takeApplied } from '../service/take-applied.ts'
 import type { HeldOperation, Transacted } from './node-holds.ts'
 
 export interface Request {
@@ -83,8 +84,7 @@ export class TransactQueue {
     nowMs: number,
     isReleasing: (operation: HeldOperation) => boolean,
   ): number {
-    while (this.#judged.length > 0 && this.#judged[0]!.index <= appliedIndex) {
-      const request = this.#judged.shift()!
+    for (const request of takeApplied(this.#judged, appliedIndex)) {
       request.untilMs = nowMs + limits.releaseWaitMs
       this.#releasing.add(request)
     }
@@ -92,7 +92,7 @@ export class TransactQueue {
     for (const request of this.#releasing) {
       const { operations, results, untilMs } = request
       const waits = (at: number): boolean =>
-        results[at] === 'committed' && isReleasing(operations[at]!)
+        results[at] === 'committed' && isReleasing(inBounds(operations[at]))
       while (request.through < results.length && !waits(request.through)) request.through += 1
       if (request.through < results.length && nowMs < untilMs) nextMs = Math.min(nextMs, untilMs)
       else {

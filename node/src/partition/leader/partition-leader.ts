@@ -6,6 +6,7 @@
 import type { Clock } from '@quorate/actors'
 import { kafkaTopicName } from '@quorate/protocol/private'
 import { type ClusterLevel, groupsLevel, sizeLevel } from '../../limits/level.ts'
+import { inBounds, required } from '../../observe/invariants.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
 import { RecentTimes } from '../../observe/recent-times.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
@@ -264,9 +265,8 @@ export class PartitionLeader implements LeaderContext {
     const { commitSeconds } = this.#dependencies.shared.traffic
     const nowMs = this.clock.monotonicMs()
     if (index >= this.#timedIndex) this.commitTimes.end(nowMs)
-    while (this.#proposals.length > 0 && this.#proposals[0]!.index <= index) {
-      commitSeconds.observe((nowMs - this.#proposals.shift()!.sinceMs) / 1000)
-    }
+    while ((this.#proposals[0]?.index ?? Infinity) <= index)
+      commitSeconds.observe((nowMs - inBounds(this.#proposals.shift()).sinceMs) / 1000)
   }
 
   /**
@@ -348,7 +348,7 @@ export class PartitionLeader implements LeaderContext {
 
   /** Called after entries were applied to the machine. */
   applied(entries: readonly LogEntry[], results: readonly ApplyResult[]): void {
-    const last = entries.at(-1)!
+    const last = required(entries.at(-1), 'at least one entry was applied')
     if (this.#admission === undefined && last.term === this.host.term) {
       const suffix = this.host.log.entriesFrom(this.host.applied + 1)
       this.#admission = new BatchAdmission(

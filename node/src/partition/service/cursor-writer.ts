@@ -3,6 +3,7 @@
 // parts/cursors.ts applies the entries.
 
 import { chunksOf, joinChunks, maxBatchBytes } from '@quorate/protocol'
+import { inBounds } from '../../observe/invariants.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import type { Cut, Ended, EndKind } from '../cursors/cursor.ts'
@@ -100,8 +101,8 @@ export class CursorWriter {
   }
 
   applied(index: number): void {
-    while (this.#outstanding.length > 0 && this.#outstanding[0]!.index <= index) {
-      const { waiting, progress } = this.#outstanding.shift()!
+    while ((this.#outstanding[0]?.index ?? Infinity) <= index) {
+      const { waiting, progress } = inBounds(this.#outstanding.shift())
       for (const done of waiting) done(true)
       for (const [groupId, { failures }] of progress) {
         if (failures.some(({ dead }) => dead)) this.died?.(groupId)
@@ -220,8 +221,9 @@ export class GatheredProgress {
     if (this.removed.length === 0) return [progress]
     const settled: number[] = []
     for (const [from, to] of this.removed.toSorted(([one], [other]) => one - other)) {
-      if (from > (settled.at(-1) ?? -1)) settled.push(from, to)
-      else settled[settled.length - 1] = Math.max(to, settled.at(-1)!)
+      const end = settled.at(-1) ?? -1
+      if (from > end) settled.push(from, to)
+      else settled[settled.length - 1] = Math.max(to, end)
     }
     return [progress, { kind: 'remove', groupId, settled, parked: [], uncut: [], cuts: [] }]
   }
