@@ -63,13 +63,16 @@ export class Selections {
       return
     }
     this.#serving.add(order)
+    const answer: Respond<SelectionReply> = (outcome) => {
+      this.#serving.delete(order)
+      done(outcome)
+    }
     const forget = this.#scope.whenCancelled(() =>
-      done({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') }),
+      answer({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') }),
     )
     this.#scope.start(outcomeOf(this.#advance(order, nowMs + requestMs)), (outcome) => {
       forget()
-      this.#serving.delete(order)
-      done(outcome)
+      answer(outcome)
     })
   }
 
