@@ -6,64 +6,46 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type BackupOptions, backup } from './backup/backup.ts'
-import { compaction } from './compaction.ts'
-import { consoleOverview } from './console.ts'
 import { cost } from './cost/cost.ts'
 import { delay } from './delay/delay.ts'
-import { schedules } from './delay/schedules.ts'
 import { timers } from './delay/timers.ts'
-import { failover } from './failover.ts'
 import { type GrowthOptions, growth } from './growth/growth.ts'
 import { largeCluster } from './large-cluster/large-cluster.ts'
-import { latency } from './latency.ts'
 import { limit } from './limit.ts'
-import { manyPartitions } from './partitions.ts'
-import { fabric } from './peers/fabric.ts'
 import { kafkaTools } from './peers/kafka-tools.ts'
 import { type PeersOptions, peers } from './peers/peers.ts'
 import { python } from './python/python.ts'
 import { type BenchmarkResult, defaultFile, newReport, tableText, writeReport } from './report.ts'
 import { security } from './security/security.ts'
-import { simulation } from './simulation.ts'
 import { steady } from './steady.ts'
-import { throughput } from './throughput.ts'
-import { transactions } from './transactions.ts'
 
 const usage = `npm run bench -- WHAT [options]
-  WHAT          peers, kafka, fabric, cost, throughput, latency, transactions, failover, steady, growth, partitions,
-                timers, schedules, delay, security, backup, compaction, console, python, simulation, large-cluster,
-                limit or all
-  --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and cost, 1.5 for fabric,
-                1 for growth, and 30 for schedules)
-  --rounds N    of throughput, latency, transactions, simulation, cost, console, python and fabric (default 3),
-                of partitions and growth (default 1), of peers, kafka and compaction (default 5), and of backup (default 6)
-  --minutes N   of steady and compaction (default 10), and security (default 4)
-  --records N   of delay and timers (default 1000000), of schedules and python (default 10000),
-                and of kafka (default 200000)
-  --keys N      of compaction (default 100000)
+  WHAT          cost (the default), peers, kafka, python, steady, security, backup, growth, delay, timers,
+                large-cluster or limit
+  --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and cost, and 1 for growth)
+  --rounds N    of cost and python (default 3), of growth (default 1), of peers and kafka (default 5),
+                and of backup (default 6)
+  --minutes N   of steady (default 10) and security (default 4)
+  --records N   of delay and timers (default 1000000), of python (default 10000), and of kafka (default 200000)
   --nodes N, --partitions N
                 of large-cluster (default 5 and 1000)
   --partitions N, --connections N, --groups N, --records N
-                the larger sizes of growth (default 1000, 500, 100 and 100000); console takes --groups too
+                the larger sizes of growth (default 1000, 500, 100 and 100000)
   --gib N       backup: the size that is backed up and restored (default 10); it needs three times that on disk
   --rate SIZE   backup: the --rate of the backups under load (default: that of the command)
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
                 kafka: any of quorate, kafka and kafka-flush (default all)
-                fabric: any of fabric, direct and jetstream (default all)
-  --parts A,B   peers and fabric: any of latency, load, drain and kill (default all)
+  --parts A,B   peers: any of latency, load, drain and kill (default all)
                 kafka: any of records and transactions (default all)
                 cost: any of 200, 1000, load and drain (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
-                console: any of one, many and wide (default all)
-                compaction: any of load and keys (default all)
                 backup: any of load and size (default all)
-  --warm-up N   peers, cost and fabric: seconds of the workload that end each warm-up (default 10, 10 and 6)
+  --warm-up N   peers and cost: seconds of the workload that end each warm-up (default 10)
                 kafka: the least number of seconds for which each system warms up (default 30)
                 backup: seconds of sends before the first round (default 10)
-  --kills N     peers and fabric: how often each system's leader is killed, at most once per round (default 3)
+  --kills N     peers: how often each system's leader is killed, at most once per round (default 3)
   --checkout NAME=DIR
                 peers and cost: also measure the quorate in DIR, with its own client; may be repeated
-  --profile     throughput: print where the time of a leader goes
   --out FILE    the report's path without an extension (default bench/results/DATE-WHAT);
                 if the default report exists, steady resumes it, and other benchmarks add a number to the name
 `
@@ -76,7 +58,6 @@ const flags = {
   partitions: { type: 'string', default: '1000' },
   groups: { type: 'string', default: '100' },
   connections: { type: 'string', default: '500' },
-  keys: { type: 'string', default: '100000' },
   nodes: { type: 'string', default: '5' },
   gib: { type: 'string', default: '10' },
   rate: { type: 'string' },
@@ -85,7 +66,6 @@ const flags = {
   'warm-up': { type: 'string' },
   kills: { type: 'string', default: '3' },
   checkout: { type: 'string', multiple: true },
-  profile: { type: 'boolean', default: false },
   out: { type: 'string' },
   help: { type: 'boolean', default: false },
 } as const
@@ -94,7 +74,7 @@ type Values = ReturnType<typeof parseArgs<{ options: typeof flags }>>['values']
 
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({ allowPositionals: true, options: flags })
-  const [what = 'all', ...more] = positionals
+  const [what = 'cost', ...more] = positionals
   if (values.help) {
     process.stderr.write(usage)
     return 0
@@ -117,32 +97,19 @@ async function main(): Promise<number> {
   const records = (normal: number): number => Math.ceil(Number(values.records ?? normal))
   const benchmarks: Readonly<Record<string, () => Promise<BenchmarkResult>>> = {
     limit: () => limit(seconds, dataFolder),
-    throughput: () => throughput({ ...options, profile: values.profile }),
-    latency: () => latency(options),
-    failover,
-    console: () =>
-      consoleOverview({ rounds, groups: Number(values.groups), parts: values.parts?.split(',') }),
-    transactions: () => transactions(rounds, seconds),
     security: () => security({ minutes, seconds }),
-    partitions: () => manyPartitions(rounds),
     'large-cluster': async () =>
       largeCluster({ nodes: Number(values.nodes), partitions: Number(values.partitions) }),
     delay: () => delay(records(1_000_000)),
     python: () => python(rounds, records(10_000)),
     timers: () => timers(records(1_000_000)),
-    schedules: () => schedules(records(10_000), seconds),
     backup: () => backup({ ...options, ...backupOptionsOf(values) }),
-    compaction: () =>
-      compaction({ minutes, rounds, keys: Number(values.keys), parts: values.parts?.split(',') }),
     growth: () => growth({ ...options, ...growthOptionsOf(values) }),
     peers: () => peers({ ...options, ...peersOptionsOf(values, 10) }),
     kafka: () =>
       kafkaTools({ ...options, ...peersOptionsOf(values, 30), records: records(200_000) }),
-    fabric: () => fabric({ ...options, ...peersOptionsOf(values, 6) }),
     cost: () => cost({ ...options, ...peersOptionsOf(values, 10) }),
-    simulation: () => simulation(rounds),
     steady: () => steady({ minutes, reportFile: `${file.replace(/\.json$/, '')}.json`, save }),
-    all: () => all({ ...options, profile: values.profile }),
   }
   const run = Object.hasOwn(benchmarks, what) ? benchmarks[what] : undefined
   if (run === undefined) {
@@ -163,7 +130,7 @@ async function main(): Promise<number> {
 /** Returns a message about the first numeric option whose value is not a positive number. */
 function numberProblem(values: Values): string | undefined {
   const lengths = ['seconds', 'rounds', 'minutes', 'warm-up', 'kills'] as const
-  const sizes = ['records', 'partitions', 'groups', 'connections', 'keys', 'nodes', 'gib'] as const
+  const sizes = ['records', 'partitions', 'groups', 'connections', 'nodes', 'gib'] as const
   const name = [...lengths, ...sizes].find((each) => !(Number(values[each] ?? 1) > 0))
   return name && `--${name} must be a number above 0, but got '${values[name]}'.`
 }
@@ -174,15 +141,9 @@ function runLengthOf(
   values: Values,
 ): Record<'seconds' | 'rounds' | 'minutes', number> {
   const givenRounds =
-    values.rounds ??
-    ({ partitions: '1', peers: '5', kafka: '5', compaction: '5', growth: '1', backup: '6' }[what] ||
-      '3')
+    values.rounds ?? { peers: '5', kafka: '5', growth: '1', backup: '6' }[what] ?? '3'
   const givenSeconds =
-    values.seconds ??
-    ({ security: '0.2', peers: '2', cost: '2', fabric: '1.5', growth: '1', schedules: '30' }[
-      what
-    ] ||
-      '5')
+    values.seconds ?? { security: '0.2', peers: '2', cost: '2', growth: '1' }[what] ?? '5'
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')
   return {
     seconds: Number(givenSeconds),
@@ -218,23 +179,6 @@ function growthOptionsOf(values: Values): Pick<GrowthOptions, 'sizes' | 'parts'>
     backlog: Number(values.records ?? 100_000),
   }
   return { sizes, parts: values.parts?.split(',') }
-}
-
-async function all(options: Parameters<typeof throughput>[0]): Promise<BenchmarkResult> {
-  return joined([
-    ['throughput', await throughput(options)],
-    ['latency', await latency(options)],
-    ['failover', await failover()],
-  ])
-}
-
-function joined(
-  parts: readonly (readonly [name: string, outcome: BenchmarkResult])[],
-): BenchmarkResult {
-  return {
-    tables: parts.flatMap(([, { tables }]) => tables),
-    raw: Object.fromEntries(parts.map(([name, { raw }]) => [name, raw])),
-  }
 }
 
 try {

@@ -1,7 +1,5 @@
-// Load through the client library as a program makes it: one producer, one `send` per record, all
-// settings at their defaults; and a stream that reads what it sends.
-import { type Client, type Producer, topic } from '@quorate/client'
-import type { Histogram } from 'hdr-histogram-js'
+// Sends through the client library as a program does: one producer with default settings, and one `send` per record.
+import { type Client, topic } from '@quorate/client'
 
 export interface SendRate {
   readonly sends: number
@@ -18,7 +16,7 @@ export async function sendAsFastAsPossible(
   name: string,
   seconds: number,
 ): Promise<SendRate> {
-  const target = bytesTopic(name)
+  const target = topic(name, { codec: 'bytes' })
   const producer = client.producer()
   const startMs = performance.now()
   const untilMs = startMs + seconds * 1000
@@ -49,104 +47,6 @@ export async function sendAsFastAsPossible(
   await producer.close()
   if (failure !== undefined) throw failure
   return { sends: sent, seconds: (performance.now() - startMs) / 1000 }
-}
-
-/** Sends at a fixed rate and records microseconds from the call to its acknowledgement. */
-export async function sendAtRate(
-  client: Client,
-  name: string,
-  perSecond: number,
-  seconds: number,
-  into: Histogram,
-): Promise<void> {
-  const target = bytesTopic(name)
-  const producer = client.producer()
-  await atRate(perSecond, seconds, () => {
-    const startMs = performance.now()
-    return producer.send(target, value).then(() => record(into, startMs))
-  })
-  await producer.close()
-}
-
-/** Like `sendAtRate`, but measures the time until an open stream yields each record. */
-export async function streamAtRate(
-  client: Client,
-  name: string,
-  perSecond: number,
-  seconds: number,
-  into: Histogram,
-): Promise<void> {
-  const target = bytesTopic(name)
-  const producer = client.producer()
-  const stream = client.stream(target, { from: 'latest' })
-  await stream.ready()
-  const count = Math.round(perSecond * seconds)
-  const reading = (async () => {
-    let read = 0
-    for await (const { value: bytes } of stream) {
-      record(into, new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0))
-      read += 1
-      if (read === count) return
-    }
-  })()
-  await atRate(perSecond, seconds, () => sendStamped(producer, target))
-  await reading
-  await producer.close()
-}
-
-/** Sends and reads at once for the time; the rate at which records come out of the stream. */
-export async function streamAsFastAsPossible(
-  client: Client,
-  name: string,
-  seconds: number,
-): Promise<SendRate> {
-  const stream = client.stream(bytesTopic(name), { from: 'latest' })
-  await stream.ready()
-  const startMs = performance.now()
-  let expected = Number.POSITIVE_INFINITY
-  let read = 0
-  const reading = (async () => {
-    for await (const _record of stream) {
-      read += 1
-      if (read === expected) return
-    }
-  })()
-  const { sends } = await sendAsFastAsPossible(client, name, seconds)
-  expected = sends
-  if (read === expected) await stream.close()
-  await reading
-  return { sends: read, seconds: (performance.now() - startMs) / 1000 }
-}
-
-function sendStamped(producer: Producer, target: ReturnType<typeof bytesTopic>): Promise<unknown> {
-  const stamped = new Uint8Array(value)
-  new DataView(stamped.buffer).setFloat64(0, performance.now())
-  return producer.send(target, stamped)
-}
-
-function bytesTopic(name: string) {
-  return topic(name, { codec: 'bytes' })
-}
-
-/** Starts `perSecond` calls per second, and resolves when all of them have finished. */
-async function atRate(
-  perSecond: number,
-  seconds: number,
-  begin: () => Promise<unknown>,
-): Promise<void> {
-  const startMs = performance.now()
-  const count = Math.round(perSecond * seconds)
-  const calls: Promise<unknown>[] = []
-  for (let index = 0; index < count; index++) {
-    const waitMs = startMs + (index * 1000) / perSecond - performance.now()
-    if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs))
-    calls.push(begin())
-  }
-  await Promise.all(calls)
-}
-
-function record(into: Histogram, startMs: number): void {
-  into.recordValue(Math.max(1, Math.round((performance.now() - startMs) * 1000)))
 }
 
 function turn(): Promise<void> {

@@ -5,9 +5,8 @@ import { existsSync, readFileSync } from 'node:fs'
 import { type LocalCluster, PlannedCluster } from '@quorate/cluster-tests'
 import type { BenchmarkResult, ReportTable } from './report.ts'
 import { rounded, thousands } from './statistics.ts'
-import { smallRetention } from './throughput.ts'
 import { whileNodesRun } from './while-nodes-run.ts'
-import { batchOf, type Throughput, WriteLoad } from './write-load.ts'
+import { batchOf, smallRetention, type Throughput, WriteLoad } from './write-load.ts'
 
 export interface SteadyOptions {
   readonly minutes: number

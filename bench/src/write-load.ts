@@ -16,6 +16,9 @@ export interface Throughput {
   readonly errors: Readonly<Record<string, number>>
 }
 
+/** The topic settings that keep a long run from filling the disk. */
+export const smallRetention = { retentionBytes: 256 * 1024 * 1024 } as const
+
 const recordBytes = 1024
 
 /** A batch of records of 1 KiB, as near below `bytes` as whole records get. */

@@ -12,7 +12,6 @@ export {
   temporaryFolder,
   waitUntil,
 } from 'quorate/laboratory'
-export { chromiumPath, launchBrowser } from './console/browser.ts'
 export {
   isKafkaInstalled,
   javaCommand,
@@ -23,5 +22,4 @@ export { memoryArguments, memoryInUse } from './process/node-usage.ts'
 export { pythonCommand, pythonPackage } from './process/python.ts'
 export { RawConnection, type RawLogin } from './process/raw-connection.ts'
 export { killServers, startServer } from './process/servers.ts'
-export { compareWithPartition, SteadyProducer } from './process/steady-producer.ts'
-export { isNatsServerInstalled, natsServerCommand, startNats } from './stock-clients/nats-server.ts'
+export { isNatsServerInstalled, natsServerCommand } from './stock-clients/nats-server.ts'

@@ -2,8 +2,13 @@
 // records are sent, and a node dies and returns. Real nodes run on simulated disks and a simulated
 // network, so the counts of events, frames and bytes are exact and the same in every run.
 import { SimulatedClient } from '@quorate/laboratory/self-test/clients/simulated-client'
-import { groupKey, metadataGroup, SimulatedCluster, type SimulatedNode } from 'quorate/laboratory'
-import { steadyPlan } from '../simulation.ts'
+import {
+  groupKey,
+  metadataGroup,
+  type Plan,
+  SimulatedCluster,
+  type SimulatedNode,
+} from 'quorate/laboratory'
 
 export interface ClusterSize {
   readonly nodes: number
@@ -29,6 +34,43 @@ const checkEveryMs = 50
 const partitionsPerTopic = 100
 const value = new Uint8Array(100)
 
+/** The settings of the simulated nodes, disks and network. The steps send their own records, so the workload does not run. */
+const basePlan: Plan = {
+  version: 1,
+  seed: 1,
+  nodes: 5,
+  settings: {
+    heartbeatMs: 100,
+    electionTimeoutMinMs: 600,
+    electionTimeoutMaxMs: 900,
+    appendBytesMax: 512 * 1024,
+    inflightMessagesMax: 64,
+    latencyMinMs: 0,
+    latencyMaxMs: 1,
+    splitPerMille: 0,
+    diskMinMs: 0,
+    diskMaxMs: 1,
+    walFileBytes: 4 * 1024 * 1024,
+    segmentBytes: 1024 * 1024,
+    retentionBytes: 0,
+    cacheBytesMax: 16 * 1024 * 1024,
+    writeTimeoutMs: 2_000,
+    deliveryTimeoutMs: 30_000,
+  },
+  workload: {
+    durationMs: 60_000,
+    partitions: 19,
+    replicas: 3,
+    producers: 10,
+    everyMs: 20,
+    burst: 1,
+    valueBytes: 100,
+    keys: 0,
+    churnEveryMs: 0,
+  },
+  steps: [],
+}
+
 export class LargeCluster {
   readonly #size: ClusterSize
   readonly #cluster: SimulatedCluster
@@ -41,8 +83,8 @@ export class LargeCluster {
   constructor(size: ClusterSize) {
     this.#size = size
     // The type of a fault plan allows at most five nodes, but the simulator runs any number.
-    const nodes = size.nodes as typeof steadyPlan.nodes
-    this.#cluster = new SimulatedCluster({ ...steadyPlan, nodes })
+    const nodes = size.nodes as Plan['nodes']
+    this.#cluster = new SimulatedCluster({ ...basePlan, nodes })
     this.#client = new SimulatedClient('client', this.#cluster, this.#cluster.addresses.slice(0, 3))
     this.#cluster.roles.elected = ({ group, node }) => {
       if (group !== groupKey(metadataGroup)) this.#leaders.set(group, node)

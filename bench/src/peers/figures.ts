@@ -16,7 +16,6 @@ export const figureTitles = {
   p99At1000AfterLoad: ['p99 at 1,000/s, right after load', 'ms'],
   cpuPerRecord: ['CPU of all servers per record under load', 'µs'],
   cpuPerLoneWrite: ['CPU of all servers per send at 200/s', 'ms'],
-  natsMessagesPerLoneWrite: ['NATS messages per send at 200/s', 'messages'],
   memory: ['Peak resident memory of one server', 'MiB'],
   gap: ['Write gap after SIGKILL of a leader', 'ms'],
 } as const

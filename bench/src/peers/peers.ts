@@ -47,14 +47,7 @@ interface Entrant {
 const knownSystems = [quorate, jetStream, kafka(false), kafka(true), bullMq, limitProgram]
 
 export async function peers(options: PeersOptions): Promise<BenchmarkResult> {
-  return compare(chosenSystems(options), options)
-}
-
-/** Runs the workload against the given systems. It ignores `options.systems` and `options.checkouts`. */
-export async function compare(
-  compared: readonly System[],
-  options: PeersOptions,
-): Promise<BenchmarkResult> {
+  const compared = chosenSystems(options)
   const parts = chosen('part', allParts, options.parts)
   const entrants = compared.map((system) => newEntrant(system, options))
   const { rounds, seconds } = options
@@ -87,7 +80,7 @@ export async function compare(
 }
 
 /**
- * Runs another workload than that of `compare`. To warm up, each system repeats it for the warm-up time, and for up to
+ * Runs another workload than that of `peers`. To warm up, each system repeats it for the warm-up time, and for up to
  * three times as long while its CPU time per record or transaction still falls by more than a twentieth.
  */
 export async function takeTurns(

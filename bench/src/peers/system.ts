@@ -41,8 +41,6 @@ export interface BenchmarkTopic {
   send(): Promise<unknown>
   /** Replaces `send` at fixed rates, for a client that needs other settings for low latency. */
   sendPromptly?(): Promise<unknown>
-  /** Over a fabric, returns how many NATS messages the nodes and the client have published so far. */
-  natsMessages?(): Promise<number>
   /** Asks the servers how many records the topic holds. */
   stored(): Promise<number>
   /**

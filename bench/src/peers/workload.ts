@@ -33,12 +33,9 @@ export async function measure(
     return count
   }
   if (parts.includes('latency')) {
-    const messagesBefore = (await topic.natsMessages?.()) ?? 0
     const cpu = cpuSeconds(pids)
     const count = await latency(200, '')
     figures.cpuPerLoneWrite = (1000 * cpu()) / count
-    if (topic.natsMessages)
-      figures.natsMessagesPerLoneWrite = ((await topic.natsMessages()) - messagesBefore) / count
     await latency(1000, '')
   }
   const peak = peakResidentBytes(pids)

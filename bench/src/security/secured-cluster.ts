@@ -9,7 +9,7 @@ import { ownerLogin } from '@quorate/node/access/owner'
 import { tokenVerifier } from '@quorate/node/access/verifiers'
 import { QuorateError } from '@quorate/protocol'
 import { callOperation, type Grant, ownerName, secretLogin } from '@quorate/protocol/private'
-import { smallRetention } from '../throughput.ts'
+import { smallRetention } from '../write-load.ts'
 
 export const topicName = 'bench'
 export const partitions = 6

@@ -1,5 +1,5 @@
-// A leader's process is killed under load. Only correctness and a generous bound: how long the gap
-// really is, `npm run bench -- failover` measures.
+// A leader's process is killed under load. This test checks correctness and a generous bound on the write gap.
+// `npm run bench -- peers` measures the gap.
 
 import { differences } from 'quorate/laboratory'
 import { expect, test } from 'vitest'

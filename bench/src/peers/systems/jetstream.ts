@@ -59,11 +59,11 @@ export const jetStream: System = {
   consumerAck: 'Each record is acknowledged, and that is replicated to 2 of 3 replicas.',
   charted: true,
   checkInstalled() {
-    checkNatsServer()
+    checkInstalled('nats-server', isNatsServerInstalled(), '.ci/install nats')
     checkLibrary(libraryName)
   },
   async start(folder) {
-    const servers = await startJetStreamServers(folder, true)
+    const servers = await startJetStreamServers(folder)
     return {
       versions: jetStreamVersions(),
       pids: () => pidsOf(servers),
@@ -73,20 +73,13 @@ export const jetStream: System = {
   },
 }
 
-export function checkNatsServer(): void {
-  checkInstalled('nats-server', isNatsServerInstalled(), '.ci/install nats')
-}
-
-export function jetStreamVersions(): string {
+function jetStreamVersions(): string {
   const version = execFileSync(natsServerCommand, ['--version'], { encoding: 'utf8' }).trim()
   return `${version.replace(': v', ' ')}, ${libraryVersion(libraryName)}`
 }
 
-/** Starts a cluster of the servers `s0`, `s1` and `s2`. Without `syncAlways`, no write waits for an fsync. */
-export async function startJetStreamServers(
-  folder: string,
-  syncAlways: boolean,
-): Promise<LocalNode[]> {
+/** Starts a cluster of the servers `s0`, `s1` and `s2`. */
+async function startJetStreamServers(folder: string): Promise<LocalNode[]> {
   const ports = await freePorts(6)
   const routes = ports.slice(3).map((port) => `nats://127.0.0.1:${port}`)
   const servers = ports.slice(0, 3).map((port, index) => {
@@ -94,7 +87,7 @@ export async function startJetStreamServers(
     const lines = [
       `server_name: s${index}`,
       `listen: "127.0.0.1:${port}"`,
-      `jetstream { store_dir: ${JSON.stringify(data)}${syncAlways ? ', sync_interval: always' : ''} }`,
+      `jetstream { store_dir: ${JSON.stringify(data)}, sync_interval: always }`,
       `cluster { name: bench, listen: "127.0.0.1:${ports[3 + index]}", routes: ${JSON.stringify(routes)} }`,
     ]
     writeFileSync(`${data}.conf`, `${lines.join('\n')}\n`)
@@ -104,10 +97,7 @@ export async function startJetStreamServers(
   return servers
 }
 
-export async function openStream(
-  servers: readonly LocalNode[],
-  name: string,
-): Promise<BenchmarkTopic> {
+async function openStream(servers: readonly LocalNode[], name: string): Promise<BenchmarkTopic> {
   const { jetstream, jetstreamManager } = library<Library>(libraryName)
   const connections: NatsConnection[] = []
   const connectTo = async (id: string | undefined): Promise<NatsConnection> => {

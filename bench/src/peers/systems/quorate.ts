@@ -48,7 +48,7 @@ export const quorateForKafka: System = {
   },
 }
 
-export function ownVersion(): string {
+function ownVersion(): string {
   const { quorate: version, commit } = machine()
   return `${version} (${commit})`
 }

@@ -14,8 +14,7 @@ test('the peers benchmark gives every figure for quorate, and those of sending f
     failure,
     figures: new Set(Object.entries(round).flatMap(([name, value]) => (value > 0 ? [name] : []))),
   }))
-  // Only the `fabric` benchmark counts NATS messages.
-  const all = Object.keys(figureTitles).filter((name) => name !== 'natsMessagesPerLoneWrite')
+  const all = Object.keys(figureTitles)
   expect(measured).toEqual([
     { figures: new Set(all) },
     { figures: new Set(all.filter((name) => name !== 'drained' && name !== 'gap')) },
