@@ -122,7 +122,10 @@ describe('a refusal', () => {
     const frame = chunksOf(link.exchange(headerOnly(18, 5))!)
     expect(readResponse({ api: 'ApiVersions', version: 0 }, frame)).toMatchObject({
       correlationId: 7,
-      body: { errorCode: 35, apiKeys: [{ apiKey: 18, minVersion: 0, maxVersion: 4 }] },
+      body: {
+        errorCode: kafkaErrors.UNSUPPORTED_VERSION,
+        apiKeys: [{ apiKey: 18, minVersion: 0, maxVersion: 4 }],
+      },
     })
     const { apiKeys } = link.ask('ApiVersions', 4, {})!
     expect(apiKeys.slice(0, 2)).toEqual([

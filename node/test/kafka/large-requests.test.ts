@@ -6,6 +6,7 @@ import { afterEach, beforeAll, expect, test, vi } from 'vitest'
 import { Audit } from '../../src/access/audit.ts'
 import { Guard } from '../../src/access/guard.ts'
 import { ConnectedCaller } from '../../src/api/caller.ts'
+import { kafkaErrors } from '../../src/api/kafka-errors.ts'
 import { readResponse } from '../../src/doors/kafka/wire/reader.ts'
 import { writeResponse } from '../../src/doors/kafka/wire/writer.ts'
 import { type LocalPartition, locate } from '../../src/handlers/kafka/partitions.ts'
@@ -119,7 +120,11 @@ test('an interrupted request sends nothing to a replica that is being removed, w
 
 test('a long response is written in steps', () => {
   const type = { api: 'Metadata', version: 12 } as const
-  const listed = names.map((name) => ({ errorCode: 3, name: name.padEnd(1000), partitions: [] }))
+  const listed = names.map((name) => ({
+    errorCode: kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION,
+    name: name.padEnd(1000),
+    partitions: [],
+  }))
   const write = (count: number) =>
     writeResponse(type, 0, { brokers: [], topics: listed.slice(0, count) })
   expect([write(10).next().done, write(200).next().done]).toEqual([true, false])

@@ -1,5 +1,6 @@
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
 import { describe, expect, test } from 'vitest'
+import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
 import {
   ada,
   everybody,
@@ -124,7 +125,9 @@ describe.each(['PLAIN', scram, 'SCRAM-SHA-512'])('%s', (mechanism) => {
     const rig = new DoorRig('locked')
     for (const user of ['ada', 'shop']) {
       for (const pass of ['a', 'b', 'c', 'd']) rig.access.attempt({ user, pass })
-      expect(logIn(rig.connect(), mechanism, [user, 'guess'])).toBe(58)
+      expect(logIn(rig.connect(), mechanism, [user, 'guess'])).toBe(
+        errors.SASL_AUTHENTICATION_FAILED,
+      )
     }
     expect(logIn(rig.connect(), mechanism, asAda)).toBeUndefined()
     expect(rig.closings.at(-1)).toMatchObject({ reason: 'login-unjudged' })
@@ -136,7 +139,9 @@ describe.each(['PLAIN', scram, 'SCRAM-SHA-512'])('%s', (mechanism) => {
 
   test('logs neither an unknown name nor a password, and accepts a token only with PLAIN', () => {
     const rig = new DoorRig('locked')
-    expect(logIn(rig.connect(), mechanism, ['mistyped', 'guess'])).toBe(58)
+    expect(logIn(rig.connect(), mechanism, ['mistyped', 'guess'])).toBe(
+      errors.SASL_AUTHENTICATION_FAILED,
+    )
     expect(logIn(rig.connect(), mechanism, ['script', secrets.token])).toBe(
       mechanism === 'PLAIN' ? 'ok' : 58,
     )
@@ -163,8 +168,8 @@ describe('SCRAM', () => {
 
   test.each([
     ['r=', 'r=mine', 'ok'],
-    ['r=mine', 'r=other', 58],
-    ['c=biws', 'c=eSws', 58],
+    ['r=mine', 'r=other', errors.SASL_AUTHENTICATION_FAILED],
+    ['c=biws', 'c=eSws', errors.SASL_AUTHENTICATION_FAILED],
   ])('answers a final message in which %s is %s with %s', (from, to, expected) => {
     const edit = (message: string) => message.replace(from, to)
     expect(logIn(new DoorRig('locked').connect(), scram, asAda, { edit })).toBe(expected)
@@ -188,7 +193,9 @@ describe('a locked node', () => {
     [scram, 'n,a=shop,n=ada,r=x'],
     [scram, 'p=tls-exporter,,n=ada,r=x'],
   ])('refuses the %s message %j', (mechanism, token) => {
-    expect(begin(new DoorRig('locked').connect(), mechanism)(token)).toBe(58)
+    expect(begin(new DoorRig('locked').connect(), mechanism)(token)).toBe(
+      errors.SASL_AUTHENTICATION_FAILED,
+    )
   })
 
   test('serves only small ApiVersions and SASL requests before the login, for ten minutes', () => {
@@ -199,11 +206,11 @@ describe('a locked node', () => {
     rig.connect().send(lengthOf(65_537))
     expect(
       rig.connect().ask('SaslAuthenticate', 1, { authBytes: new Uint8Array() })?.errorCode,
-    ).toBe(34)
+    ).toBe(errors.ILLEGAL_SASL_STATE)
     const slow = rig.connect()
     expect(slow.ask('ApiVersions', 3, {})?.errorCode).toBe(0)
     expect(slow.ask('SaslHandshake', 1, { mechanism: 'GSSAPI' })).toEqual({
-      errorCode: 33,
+      errorCode: errors.UNSUPPORTED_SASL_MECHANISM,
       mechanisms: ['PLAIN', scram, 'SCRAM-SHA-512'],
     })
     rig.pass(601_000)
@@ -222,7 +229,9 @@ describe('a locked node', () => {
     rig.pass(20)
     rig.answer(0)
     expect(link.answered()).toEqual([0, 1])
-    expect(link.ask('SaslHandshake', 1, { mechanism: 'PLAIN' })?.errorCode).toBe(34)
+    expect(link.ask('SaslHandshake', 1, { mechanism: 'PLAIN' })?.errorCode).toBe(
+      errors.ILLEGAL_SASL_STATE,
+    )
   })
 
   test("does not let one user's half-sent requests stall another user", () => {
@@ -272,7 +281,7 @@ describe('a cluster that is not locked', () => {
     (mode) => {
       const rig = new DoorRig(mode)
       expect(logIn(rig.connect(), 'PLAIN', ['ada', 'guess'])).toBe('ok')
-      expect(logIn(rig.connect(), scram, ['ada', 'guess'])).toBe(58)
+      expect(logIn(rig.connect(), scram, ['ada', 'guess'])).toBe(errors.SASL_AUTHENTICATION_FAILED)
       expect(rig.door.anonymousClients).toBe(1)
       expect(rig.access.logged('audit.login-failed')).toHaveLength(mode === 'open' ? 0 : 2)
     },

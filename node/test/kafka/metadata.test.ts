@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
 import { restore } from '../../../backup/test/restore-rig.ts'
 import { startBackup } from '../../../backup/test/take-backup.ts'
+import { kafkaErrors } from '../../src/api/kafka-errors.ts'
 import { kafkaLevel } from '../../src/limits/level.ts'
 import { RightsRig } from '../access/rights-rig.ts'
 import { bytesOf, MetadataBuilder, restored } from '../metadata/metadata-builder.ts'
@@ -76,7 +77,7 @@ test('a node that restarts without a Kafka port is not listed as a broker, and i
   cluster.pass(3000)
   expect(brokerIds(client)).toEqual(others)
   expect(client.topic('orders').partitions.filter(({ errorCode }) => errorCode)).toMatchObject([
-    { errorCode: 5, leaderId: -1, offlineReplicas: [n3] },
+    { errorCode: kafkaErrors.LEADER_NOT_AVAILABLE, leaderId: -1, offlineReplicas: [n3] },
   ])
   expect(
     cluster

@@ -86,7 +86,11 @@ describe('Produce', () => {
     const { responses } = kafka.request('Produce', { acks: -1, timeoutMs: 1, topicData })
     expect(
       responses.map((topic) => topic.partitionResponses.map(({ errorCode }) => errorCode)),
-    ).toEqual([[0, 87, 87, 87, 3], [42], [3]])
+    ).toEqual([
+      [errors.NONE, ...Array(3).fill(errors.INVALID_RECORD), errors.UNKNOWN_TOPIC_OR_PARTITION],
+      [errors.INVALID_REQUEST],
+      [errors.UNKNOWN_TOPIC_OR_PARTITION],
+    ])
     expect(responses[0]!.partitionResponses[1]!.errorMessage).toContain('CRC')
     expect(valuesOf(kafka.fetch('t', [0, 0, 0, 0]))).toEqual(['a', '', '', ''])
   })
@@ -121,9 +125,11 @@ describe('Produce', () => {
     }
     expect(send(0)).toBe(errors.NONE)
     overloaded(1)
-    expect([2, 3, 4, 5, 6, 1].map(send)).toEqual([19, 19, 19, 19, 45, 0])
+    const { NONE, NOT_ENOUGH_REPLICAS, OUT_OF_ORDER_SEQUENCE_NUMBER } = errors
+    expect([2, 3, 4, 5].map(send)).toEqual(Array(4).fill(NOT_ENOUGH_REPLICAS))
+    expect([6, 1].map(send)).toEqual([OUT_OF_ORDER_SEQUENCE_NUMBER, NONE])
     overloaded(2)
-    expect([3, 2, 4].map(send)).toEqual([19, 0, 45])
+    expect([3, 2, 4].map(send)).toEqual([NOT_ENOUGH_REPLICAS, NONE, OUT_OF_ORDER_SEQUENCE_NUMBER])
   })
 
   test('InitProducerId always gives a new id', () => {
