@@ -26,7 +26,7 @@ export function fill(client: TestClient, topic: string, count: number, sizeBytes
 }
 
 export function leaderOf(client: TestClient, topic: string, partition = 0): string {
-  return client.call('route', topic).partitions[partition].leader
+  return client.leaderOf(topic, partition)
 }
 
 /** Creates a topic whose only partition has its replicas on `nodes`, and is led by the first of them. */

@@ -55,7 +55,7 @@ export function recordsOf(
   topic: string,
   partition = 0,
 ): { readonly offset: number; readonly value: string }[] {
-  const any = cluster.client(cluster.names.find((name) => cluster.node(name).running)!)
+  const any = cluster.client()
   const { topicId, partitions } = any.call('route', topic)
   const client = cluster.client(partitions[partition].leader)
   const found = []

@@ -1,9 +1,9 @@
 // Records that only a protected filter matches, in a simulated cluster: they are parked instead of
 // filtered, and they neither hold retention back nor stop delivery.
 import type { SendOptions } from '@quorate/client'
-import { expect, onTestFinished, test } from 'vitest'
-import { limits } from '../../src/limits/limits.ts'
+import { expect, test } from 'vitest'
 import { jobs, numbersOf, range, type Scene, sceneOf } from '../consuming/support/scene.ts'
+import { changeLimits } from '../node/per-test.ts'
 import { countsOf, sendWith, statesOf } from './support/backlog.ts'
 
 const [eu, us] = [{ filter: { region: 'eu' } }, { filter: { region: 'us' } }]
@@ -15,12 +15,6 @@ async function disagreeing(): Promise<Scene> {
   await scene.member('old', eu)
   await scene.member('new', us)
   return scene
-}
-
-function narrow(changes: Partial<typeof limits>): void {
-  const before = { ...limits }
-  Object.assign(limits, changes)
-  onTestFinished(() => void Object.assign(limits, before))
 }
 
 // Guarantee 57. Guarantee 59.
@@ -49,7 +43,7 @@ test('records that wait for a retry, or behind one, are parked when the filter c
 })
 
 test('the backlog of a flooding key is parked once, and replayed in order', async () => {
-  narrow({ windowRecordsMax: 24, keyRecordsMax: 3 })
+  changeLimits({ windowRecordsMax: 24, keyRecordsMax: 3 })
   const scene = await sceneOf()
   await scene.member('old', { ...eu, retry: { backoff: '1h' } }, ({ value, attempt }) => {
     if (value.number === 0 && attempt === 1 && scene.done.size === 0) throw new Error('not yet')
@@ -80,7 +74,7 @@ test('retention takes such records although the topic keeps unsettled ones, and 
 
 // Guarantee 59.
 test('at the limit of parking they are counted as lost, and delivery goes on', async () => {
-  narrow({ scatteredPagesMax: 1 })
+  changeLimits({ scatteredPagesMax: 1 })
   const scene = await disagreeing()
   await sendWith(scene, [0], inTurn)
   await scene.settled()
@@ -92,7 +86,7 @@ test('at the limit of parking they are counted as lost, and delivery goes on', a
 
 // Guarantee 61.
 test('unsettled records do not use up the room for parking them', async () => {
-  narrow({ scatteredPagesMax: 1 })
+  changeLimits({ scatteredPagesMax: 1 })
   const scene = await sceneOf()
   for (const [name, settings] of Object.entries({ old: eu, new: us })) {
     await scene.member(name, { ...settings, retry: { backoff: '1h' } }, ({ value }) => {
@@ -108,7 +102,7 @@ test('unsettled records do not use up the room for parking them', async () => {
 })
 
 test('unsettled records do not use up the room for parking the failing ones', async () => {
-  narrow({ scatteredPagesMax: 1 })
+  changeLimits({ scatteredPagesMax: 1 })
   const scene = await sceneOf()
   await scene.member('a', { retry: { backoff: '1h' } }, ({ value }) => {
     if (value.key === 'kbad') throw new Error('not yet')

@@ -1,8 +1,7 @@
 // Tests native groups that start among, or are reset to, the survivors of compaction. Guarantee 83.
-import { apiSubject, type JoinRequest, type TakenRecord, type Verb } from '@quorate/protocol'
+import type { JoinRequest, TakenRecord, Verb } from '@quorate/protocol'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Storage } from '../../src/storage/storage.ts'
-import { jsonBytes } from '../handlers/fake-node.ts'
 import { TopicsClient } from '../kafka/topics-rig.ts'
 import type { TestClusterOptions } from '../node/cluster.ts'
 import { GroupRig, offsetsOf, type RawMember, utf8 } from '../node/raw-member.ts'
@@ -44,8 +43,7 @@ class LoadingRig extends GroupRig {
   }
 
   onTopic(verb: Verb, body: object) {
-    const client = this.any()
-    return JSON.parse(client.wait(client.ask(apiSubject(verb, 'jobs', 'g'), jsonBytes(body))).text)
+    return this.any().callGroup(verb, 'g', body, 'jobs')
   }
 }
 

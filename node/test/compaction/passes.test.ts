@@ -2,8 +2,8 @@
 import { encodeBatch } from '@quorate/protocol'
 import { sealBatch } from '@quorate/protocol/private'
 import { expect, test } from 'vitest'
-import { changeLimits } from '../kafka/mixed-rig.ts'
 import { TopicsClient } from '../kafka/topics-rig.ts'
+import { changeLimits } from '../node/per-test.ts'
 import { type Row, TableRig } from './table-rig.ts'
 
 const keysOf = (rows: readonly Row[]) => rows.map(({ key }) => key)

@@ -1,20 +1,17 @@
 // A simulated cluster with the compacted topic `table`, and a model of everything that was written to it.
 
 import {
-  apiSubject,
   type Compression,
-  chunksOf,
   decodeBatch,
   encodeBatch,
-  encodeWriteRequest,
   type ReplicaState,
   splitBatches,
   type Verb,
 } from '@quorate/protocol'
 import { expect, onTestFinished } from 'vitest'
-import { jsonBytes } from '../handlers/fake-node.ts'
-import { type TestClient, writeResults } from '../node/client.ts'
-import { TestCluster, type TestClusterOptions } from '../node/cluster.ts'
+import type { TestClient } from '../node/client.ts'
+import type { TestCluster, TestClusterOptions } from '../node/cluster.ts'
+import { checkedCluster } from '../node/per-test.ts'
 
 export interface Row {
   readonly offset: number
@@ -37,11 +34,8 @@ export class TableRig {
   #leader: TestClient | undefined
 
   constructor(nodes = 1, options: object = {}, seed = 'table', cluster: TestClusterOptions = {}) {
-    this.cluster = TestCluster.ready(seed, nodes, { kafka: true, ...cluster })
-    onTestFinished(() => {
-      expect(this.cluster.defects).toEqual([])
-      expect(this.events('compaction.failed')).toEqual([])
-    })
+    this.cluster = checkedCluster(seed, nodes, { kafka: true, ...cluster })
+    onTestFinished(() => expect(this.events('compaction.failed')).toEqual([]))
     this.topicId = this.cluster
       .client('n1')
       .create('table', { cleanupPolicy: 'compact', segmentBytes: 16_384, ...options })
@@ -52,8 +46,7 @@ export class TableRig {
   }
 
   replicas(): ReplicaState[] {
-    const running = this.cluster.names.find((name) => this.cluster.node(name).running)!
-    return this.cluster.client(running).call('describe', 'table').partitionStates[0].replicas
+    return this.cluster.client().call('describe', 'table').partitionStates[0].replicas
   }
 
   state(): ReplicaState {
@@ -94,13 +87,9 @@ export class TableRig {
   }
 
   writeBatch(batch: Uint8Array): number {
-    const request = encodeWriteRequest([
-      { topicId: this.topicId, partition: 0, batch: chunksOf(batch) },
-    ])
-    const { client } = this
-    const [result] = writeResults(client.wait(client.ask(apiSubject('write', undefined), request)))
-    expect(result!.error).toBeUndefined()
-    return result!.offset
+    const { error, offset } = this.client.writeBatch(this.topicId, batch)
+    expect(error).toBeUndefined()
+    return offset
   }
 
   /** Overwrites the keys `hot0` to `hot9` in each of `rounds` batches of about 5 KB. */
@@ -149,7 +138,6 @@ export class TableRig {
   }
 
   group(verb: Verb, group: string, body: object = {}, topic?: string) {
-    const { client } = this
-    return JSON.parse(client.wait(client.ask(apiSubject(verb, topic, group), jsonBytes(body))).text)
+    return this.client.callGroup(verb, group, body, topic)
   }
 }

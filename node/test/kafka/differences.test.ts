@@ -1,18 +1,17 @@
 // Checks how a node treats the Kafka features that it refuses or ignores, and how its own features appear to Kafka clients.
 import { chunksOf, decodeBatch, viewOf } from '@quorate/protocol'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
 import { readRequest } from '../../src/doors/kafka/wire/reader.ts'
 import { batchOf } from '../node/client.ts'
-import { TestCluster } from '../node/cluster.ts'
+import { checkedCluster } from '../node/per-test.ts'
 import { kafkaBatch, withAttributes } from './batches.ts'
 import { KafkaTestClient } from './support.ts'
 
 const batch = () => batchOf({ values: ['a', 'b'] })
 
 function start(topicOptions: object = {}) {
-  const cluster = TestCluster.ready('kafka-differences', 1, { kafka: true })
-  onTestFinished(() => expect(cluster.defects).toEqual([]))
+  const cluster = checkedCluster('kafka-differences', 1, { kafka: true })
   const native = cluster.client('n1')
   native.create('t', topicOptions)
   cluster.pass(200)

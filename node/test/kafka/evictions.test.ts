@@ -3,14 +3,12 @@
 import { chunksOf, encodeBatch } from '@quorate/protocol'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Evictions } from '../../src/partition/eviction/evictions.ts'
-import { TestCluster } from '../node/cluster.ts'
-import { changeLimits } from './mixed-rig.ts'
+import { changeLimits, checkedCluster } from '../node/per-test.ts'
 import { errorIn } from './topics-rig.ts'
 import { Brokers, TestProducer } from './transactions-rig.ts'
 
 function start(nodes = 1): Brokers {
-  const cluster = TestCluster.ready('evictions', nodes, { kafka: true })
-  onTestFinished(() => expect(cluster.defects).toEqual([]))
+  const cluster = checkedCluster('evictions', nodes, { kafka: true })
   cluster.client('n1').create('out', { partitions: 1 })
   return new Brokers(cluster)
 }

@@ -1,13 +1,12 @@
 // Tests the leader epochs that consumers bring along from a deleted topic or from another cluster.
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { kafkaErrors as errors } from '../../src/api/kafka-errors.ts'
 import { batchOf } from '../node/client.ts'
-import { TestCluster } from '../node/cluster.ts'
+import { checkedCluster } from '../node/per-test.ts'
 import { KafkaTestClient } from './support.ts'
 
 function start() {
-  const cluster = TestCluster.ready('kafka-leader-epochs', 1, { kafka: true })
-  onTestFinished(() => expect(cluster.defects).toEqual([]))
+  const cluster = checkedCluster('kafka-leader-epochs', 1, { kafka: true })
   cluster.client('n1').create('t')
   cluster.pass(200)
   const kafka = new KafkaTestClient(cluster)

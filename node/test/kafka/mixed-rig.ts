@@ -1,22 +1,15 @@
 // A simulated cluster with the topic `orders`, whose groups a test uses as a Kafka client and inspects as an operator.
 
-import { apiSubject, type Diagnosis, type GroupDescription, type Verb } from '@quorate/protocol'
-import { expect, onTestFinished } from 'vitest'
-import { limits } from '../../src/limits/limits.ts'
+import type { Diagnosis, GroupDescription, Verb } from '@quorate/protocol'
+import { expect } from 'vitest'
 import type { Network } from '../../src/mesh/network.ts'
-import { jsonBytes } from '../handlers/fake-node.ts'
 import type { TestClient } from '../node/client.ts'
-import { TestCluster } from '../node/cluster.ts'
+import type { TestCluster } from '../node/cluster.ts'
+import { checkedCluster } from '../node/per-test.ts'
 import { KafkaTestClient } from './support.ts'
 
 /** An assignment of the consumer protocol that has only partition 1 of `orders`. */
 const secondPartition = Buffer.from('\0\0\0\0\0\x01\0\x06orders\0\0\0\x01\0\0\0\x01')
-
-export function changeLimits(changes: Partial<typeof limits>): void {
-  const before = { ...limits }
-  Object.assign(limits, changes)
-  onTestFinished(() => void Object.assign(limits, before))
-}
 
 export class MixedRig {
   readonly cluster: TestCluster
@@ -25,18 +18,13 @@ export class MixedRig {
 
   /** Each of the topic's two partitions starts with ten records. */
   constructor(nodes = 1, options: object = {}) {
-    this.cluster = TestCluster.ready('mixed', nodes, { kafka: true })
-    onTestFinished(() => expect(this.cluster.defects).toEqual([]))
+    this.cluster = checkedCluster('mixed', nodes, { kafka: true })
     this.topicId = this.native().create('orders', { partitions: 2, ...options })
     for (const partition of [0, 1]) this.send(partition, 10)
   }
 
-  get #running(): string {
-    return this.cluster.names.find((name) => this.cluster.node(name).running)!
-  }
-
   native(): TestClient {
-    return this.cluster.client(this.#running)
+    return this.cluster.client()
   }
 
   send(partition: number, count: number, value = 'value'): void {
@@ -49,8 +37,7 @@ export class MixedRig {
 
   /** Sends a native request about a group, and returns the reply or the error. */
   call(verb: Verb, group: string, body: object = {}, topic?: string) {
-    const client = this.native()
-    return JSON.parse(client.wait(client.ask(apiSubject(verb, topic, group), jsonBytes(body))).text)
+    return this.native().callGroup(verb, group, body, topic)
   }
 
   /** Describes a group, after the time that its cursors need to follow a commit. */
@@ -74,13 +61,10 @@ export class MixedRig {
   }
 
   coordinator(): string {
-    const found = new KafkaTestClient(this.cluster, this.#running).request(
-      'FindCoordinator',
+    return new KafkaTestClient(this.cluster, this.cluster.anyRunning).findCoordinator(
       { key: 'g' },
       0,
     )
-    expect(found.errorCode).toBe(0)
-    return `n${found.host.split('.').at(-1)}`
   }
 
   kafka(): KafkaTestClient {

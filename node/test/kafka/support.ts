@@ -16,6 +16,11 @@ export interface PendingResponse<Api extends ApiName> {
   response?: ReceivedKafkaResponse<Api>
 }
 
+/** Returns the name of the simulated node that has this IP address. */
+export function nodeAt(host: string): string {
+  return `n${host.split('.').at(-1)}`
+}
+
 export class KafkaTestClient {
   closed = false
   readonly #cluster: TestCluster
@@ -86,6 +91,13 @@ export class KafkaTestClient {
     this.request('SaslHandshake', { mechanism: 'PLAIN' })
     return this.request('SaslAuthenticate', { authBytes: Buffer.from(`\0${user}\0${password}`) })
       .errorCode
+  }
+
+  /** Returns the name of the node that coordinates a group or, with `keyType` 1, a transactional id. */
+  findCoordinator(request: { key: string; keyType?: number }, version: number): string {
+    const { errorCode, host } = this.request('FindCoordinator', request, version)
+    if (errorCode !== 0) throw new Error(`FindCoordinator has failed with the code ${errorCode}`)
+    return nodeAt(host)
   }
 
   askProduce(name: string, records: Chunks, index = 0, acks = -1) {

@@ -9,10 +9,11 @@ import {
   splitBatches,
 } from '@quorate/protocol'
 import type { StoredCompression } from '@quorate/protocol/private'
-import { expect, onTestFinished, vi } from 'vitest'
+import { expect, vi } from 'vitest'
 import type { NodeOptions } from '../../src/config/node-environment.ts'
 import type { TestClient } from '../node/client.ts'
-import { TestCluster, type TestClusterOptions } from '../node/cluster.ts'
+import type { TestCluster, TestClusterOptions } from '../node/cluster.ts'
+import { checkedCluster } from '../node/per-test.ts'
 import { withAttributes } from './batches.ts'
 import { TopicsClient } from './topics-rig.ts'
 
@@ -65,8 +66,7 @@ export class TimestampRig {
   #kafka: TopicsClient | undefined
 
   constructor(topic: object = {}, { nodes = 1, indexRowsMax = 1e6, ...options }: RigOptions = {}) {
-    this.cluster = TestCluster.ready('timestamps', nodes, { kafka: true, ...options })
-    onTestFinished(() => expect(this.cluster.defects).toEqual([]))
+    this.cluster = checkedCluster('timestamps', nodes, { kafka: true, ...options })
     const sizes = { walFileBytes: 128 * 1024, cacheBytesMax: 8192, diskReserveBytes: 0 }
     this.#options = { storage: { ...sizes, indexIntervalBytes: 2048, indexRowsMax } }
     this.restart()
@@ -84,7 +84,7 @@ export class TimestampRig {
   }
 
   get leader(): string {
-    return this.native.call('route', 't').partitions[0].leader
+    return this.native.leaderOf('t')
   }
 
   /** Restarts all nodes, and runs `meanwhile` while they are down. */

@@ -5,7 +5,7 @@ import type { KafkaProducer, KafkaProducerId } from '@quorate/protocol/private'
 import { expect } from 'vitest'
 import type { TestCluster } from '../node/cluster.ts'
 import { withAttributes } from './batches.ts'
-import { KafkaTestClient } from './support.ts'
+import { KafkaTestClient, nodeAt } from './support.ts'
 import { errorIn } from './topics-rig.ts'
 
 /** The value of a record without a key, or a key and a value. The value of a tombstone is null. */
@@ -36,16 +36,11 @@ export class Brokers {
   }
 
   any(): KafkaTestClient {
-    return new KafkaTestClient(
-      this.cluster,
-      this.cluster.names.find((name) => this.cluster.node(name).running),
-    )
+    return new KafkaTestClient(this.cluster, this.cluster.anyRunning)
   }
 
   coordinatorNode(): string {
-    const found = this.any().request('FindCoordinator', { key: 'any', keyType: 1 }, 3)
-    expect(found.errorCode).toBe(0)
-    return nodeAt(found.host)
+    return this.any().findCoordinator({ key: 'any', keyType: 1 }, 3)
   }
 
   coordinator(): KafkaTestClient {
@@ -81,13 +76,8 @@ export class Brokers {
 
   /** Counts the shares of transactions that are undecided. */
   undecided(): number {
-    const node = this.cluster.names.find((name) => this.cluster.node(name).running)!
-    return this.cluster.client(node).call('txn-list', undefined).transactions.length
+    return this.cluster.client().call('txn-list', undefined).transactions.length
   }
-}
-
-function nodeAt(host: string): string {
-  return `n${host.split('.').at(-1)}`
 }
 
 /** Each method returns the name of the response's error. */

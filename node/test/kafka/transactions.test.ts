@@ -1,17 +1,15 @@
 // Tests Kafka transactions through the Kafka door of a simulated node. Guarantees 84, 85 and 86.
 
 import { chunksOf, emptyChunks, readBatchHeader, validateBatch } from '@quorate/protocol'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { Login } from '../access/rights-rig.ts'
 import { batchOf } from '../node/client.ts'
-import { TestCluster } from '../node/cluster.ts'
-import { changeLimits } from './mixed-rig.ts'
+import { changeLimits, checkedCluster } from '../node/per-test.ts'
 import { errorIn } from './topics-rig.ts'
 import { Brokers, TestProducer } from './transactions-rig.ts'
 
 function start(options: object = {}, timeoutMs?: number) {
-  const cluster = TestCluster.ready('kafka-transactions', 1, { kafka: true })
-  onTestFinished(() => expect(cluster.defects).toEqual([]))
+  const cluster = checkedCluster('kafka-transactions', 1, { kafka: true })
   const native = cluster.client('n1')
   const topicId = native.create('out', { partitions: 2, ...options })
   const brokers = new Brokers(cluster)

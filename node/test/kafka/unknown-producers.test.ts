@@ -1,12 +1,12 @@
 // Tests how an idempotent Kafka producer continues at a partition that has no history of it.
 
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { kafkaErrors } from '../../src/api/kafka-errors.ts'
 import { kafkaLevel } from '../../src/limits/level.ts'
 import { limits } from '../../src/limits/limits.ts'
 import { batchOf } from '../node/client.ts'
-import { TestCluster, type TestClusterOptions } from '../node/cluster.ts'
-import { changeLimits } from './mixed-rig.ts'
+import type { TestClusterOptions } from '../node/cluster.ts'
+import { changeLimits, checkedCluster } from '../node/per-test.ts'
 import type { KafkaTestClient } from './support.ts'
 import { errorIn } from './topics-rig.ts'
 import { Brokers, TestProducer } from './transactions-rig.ts'
@@ -15,8 +15,7 @@ const again = 'NOT_ENOUGH_REPLICAS'
 const outOfOrder = 'OUT_OF_ORDER_SEQUENCE_NUMBER'
 
 function start(nodes = 1, options: TestClusterOptions = {}): Brokers {
-  const cluster = TestCluster.ready('unknown-producers', nodes, { kafka: true, ...options })
-  onTestFinished(() => expect(cluster.defects).toEqual([]))
+  const cluster = checkedCluster('unknown-producers', nodes, { kafka: true, ...options })
   cluster.client('n1').create('out', { partitions: 1 })
   cluster.pass(200)
   return new Brokers(cluster)

@@ -8,15 +8,14 @@ import {
   type TransactOperation,
   transactionId,
 } from '@quorate/protocol'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { limits } from '../../src/limits/limits.ts'
 import { half, hold } from '../partition/held-rig.ts'
 import type { Pending } from './client.ts'
-import { TestCluster } from './cluster.ts'
+import { checkedCluster } from './per-test.ts'
 
 function withOrders() {
-  const cluster = TestCluster.ready('checks', 1)
-  onTestFinished(() => expect(cluster.defects).toEqual([]))
+  const cluster = checkedCluster('checks', 1)
   const client = cluster.client('n1')
   const topicId = client.create('orders', { partitions: 2 })
   cluster.pass(4000)

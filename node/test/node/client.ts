@@ -168,6 +168,16 @@ export class TestClient {
     return JSON.parse(this.wait(this.askJson(verb, topic, body)).text)
   }
 
+  /** Sends a request about a group, and returns the reply or the error. */
+  callGroup(verb: Verb, group: string, body: unknown = {}, topic?: string): Json {
+    const payload = chunksOf(encoder.encode(JSON.stringify(body)))
+    return JSON.parse(this.wait(this.ask(apiSubject(verb, topic, group), payload)).text)
+  }
+
+  leaderOf(topic: string, partition = 0): string {
+    return this.call('route', topic).partitions[partition].leader
+  }
+
   /** Creates a topic, and waits until each of its partitions has a leader; returns its id. */
   create(topic: string, options: object = {}): number {
     const { topicId } = this.call('create', topic, { partitions: 1, ...options })
@@ -201,6 +211,12 @@ export class TestClient {
 
   write(...batches: readonly Batch[]): WriteResult[] {
     return writeResults(this.wait(this.askWrite(batches)))
+  }
+
+  /** Writes an encoded batch to partition 0. */
+  writeBatch(topicId: number, batch: Uint8Array): WriteResult {
+    const request = encodeWriteRequest([{ topicId, partition: 0, batch: chunksOf(batch) }])
+    return writeResults(this.wait(this.ask(apiSubject('write'), request)))[0]!
   }
 
   askFetch(

@@ -174,6 +174,11 @@ export class TestCluster {
     return this.nodes.get(name)!
   }
 
+  /** The name of the first node that runs. */
+  get anyRunning(): string {
+    return this.names.find((name) => this.node(name).running)!
+  }
+
   start(name: string, options: Partial<NodeOptions> = {}): void {
     const node = this.node(name)
     if (node.running) throw new Error(`${name} runs already`)
@@ -282,7 +287,7 @@ export class TestCluster {
   }
 
   /** Connects a client to a node. It uses the fabric if the node does. */
-  client(name: string, login?: TestLogin): TestClient {
+  client(name = this.anyRunning, login?: TestLogin): TestClient {
     const { host, network } = this.clientProcess(name)
     return new TestClient(this, host.name, network, this.node(name).address, login)
   }

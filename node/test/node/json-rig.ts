@@ -1,16 +1,10 @@
 // A simulated cluster of three nodes for the tests of `read` and `receive`. The tests of one file share it, and each
 // creates its own topic, which the helpers then use.
-import {
-  apiSubject,
-  chunksOf,
-  encodeBatch,
-  encodeWriteRequest,
-  type RecordInput,
-} from '@quorate/protocol'
+import { apiSubject, chunksOf, encodeBatch, type RecordInput, type Verb } from '@quorate/protocol'
 import type { ReadRecord, ReceivedMessage, ReplyOf, RequestOf } from '@quorate/protocol/private'
 import { afterEach, beforeAll, expect } from 'vitest'
 import { jsonBytes } from '../handlers/fake-node.ts'
-import { type Answer, type Pending, type TestClient, writeResults } from './client.ts'
+import type { Answer, Pending, TestClient } from './client.ts'
 import { TestCluster } from './cluster.ts'
 
 export let cluster: TestCluster
@@ -37,8 +31,7 @@ export function useCluster(): void {
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 export const range = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
 export const nowMs = (): number => cluster.simulation.nowMs
-export const leaderOf = (partition: number): string =>
-  client.call('route', topic).partitions[partition].leader
+export const leaderOf = (partition: number): string => client.leaderOf(topic, partition)
 export const clientAt = (node: string): TestClient => clients[cluster.names.indexOf(node)]!
 export const valuesOf = (all: readonly { value?: string }[]) => all.map(({ value }) => value)
 
@@ -60,11 +53,8 @@ export function write(
 ): void {
   const fields = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
   const whole = records.map((each) => ({ key: null, value: null, timestampMs: 1, ...each }))
-  const batch = chunksOf(change(encodeBatch(whole, { ...fields, compression: 'gzip' })))
-  const leader = clientAt(leaderOf(0))
-  const request = encodeWriteRequest([{ topicId, partition: 0, batch }])
-  const [result] = writeResults(leader.wait(leader.ask(apiSubject('write'), request)))
-  expect(result!.error).toBeUndefined()
+  const batch = change(encodeBatch(whole, { ...fields, compression: 'gzip' }))
+  expect(clientAt(leaderOf(0)).writeBatch(topicId, batch).error).toBeUndefined()
 }
 
 /** Kills a node, and starts it again after `meanwhile`, which gets a client of another node. */
@@ -100,5 +90,4 @@ export const receive = (body: RequestOf<'receive'>, by = client): Message[] =>
   messagesOf(by.wait(ask(body, by), 25_000))
 export const say = ({ ack }: Message, words: string, by = client): Answer =>
   by.wait(by.ask(ack, chunksOf(bytes(words))))
-export const admin = (verb: string, body: object = {}) =>
-  JSON.parse(client.wait(client.ask(`$Q.1.${verb}.${group()}`, jsonBytes(body))).text)
+export const admin = (verb: Verb, body: object = {}) => client.callGroup(verb, group(), body)

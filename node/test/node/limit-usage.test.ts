@@ -2,24 +2,18 @@
 import { readFileSync } from 'node:fs'
 import { limitWarnings } from '@quorate/cli/common/limit-warnings'
 import type { Diagnosis } from '@quorate/protocol'
-import { afterEach, expect, onTestFinished, test } from 'vitest'
+import { afterEach, expect, test } from 'vitest'
 import { sizeLevel } from '../../src/limits/level.ts'
-import { type LimitName, limits } from '../../src/limits/limits.ts'
 import { watchedLimits } from '../../src/limits/watched-limits.ts'
 import { keyBytesMax } from '../../src/partition/intake/key-capacity.ts'
 import { RightsRig } from '../access/rights-rig.ts'
 import { jsonBytes } from '../handlers/fake-node.ts'
 import { MixedRig } from '../kafka/mixed-rig.ts'
+import { changeLimits } from './per-test.ts'
 
 let rig: RightsRig
 
 afterEach(() => expect(rig.cluster.defects).toEqual([]))
-
-function shrink(values: { readonly [Name in LimitName]?: number }): void {
-  const before = { ...limits }
-  onTestFinished(() => void Object.assign(limits, before))
-  Object.assign(limits, values)
-}
 
 function ratiosAt(node: string, cluster = rig.cluster): Record<string, number> {
   const text = cluster.node(node).broker!.metrics.render()
@@ -52,7 +46,7 @@ test('a node has one series for each watched limit, however many partitions it h
 })
 
 test('a limit of partitions warns from 80% on, and is full exactly when sends are refused', () => {
-  shrink({ delayedRecordsMax: 10 })
+  changeLimits({ delayedRecordsMax: 10 })
   rig = new RightsRig(3)
   rig.create('reminders', { partitions: 3 })
   rig.create('orders')
@@ -78,7 +72,7 @@ test('a limit of partitions warns from 80% on, and is full exactly when sends ar
 })
 
 test('a limit of the cluster has one line, although every node reports it', () => {
-  shrink({ topicsMax: 5 })
+  changeLimits({ topicsMax: 5 })
   rig = new RightsRig(3)
   for (const topic of ['a', 'b', 'c', 'd']) rig.create(topic)
   expect(lines()).toEqual([
@@ -101,14 +95,14 @@ test("the disk warns while sends still succeed, and names the node's largest top
 })
 
 test("a group's limits appear only in that group's diagnosis, and only for users who may see it", () => {
-  shrink({ failingRecordsMax: 5 })
+  changeLimits({ failingRecordsMax: 5 })
   rig = new RightsRig(1)
   rig.create('orders')
   for (const group of ['billing', 'hidden']) rig.join(group, 'orders')
   rig.bury('hidden', 'orders')
   for (let count = 0; count < 4; count += 1)
     rig.owner.send(rig.plainLease('hidden', 'orders'), jsonBytes('-NAK {"delay": 600000000000}'))
-  shrink({ deadLetterBytesMax: 1 })
+  changeLimits({ deadLetterBytesMax: 1 })
   const { also, ...first } = diagnose('hidden')
   const causes = [first, ...also].map(({ cause }) => cause).join('\n')
   expect(causes).toContain('the limit failingRecordsMax is 80% full for group hidden in orders/0')
@@ -120,7 +114,7 @@ test("a group's limits appear only in that group's diagnosis, and only for users
 })
 
 test('the segments of a topic count only if it has a retention limit', () => {
-  shrink({ rollPointsMax: 4 })
+  changeLimits({ rollPointsMax: 4 })
   // At the latest feature level, the list of segments is thinned before it is full.
   rig = new RightsRig(1, { level: sizeLevel - 1, levelMax: sizeLevel - 1 })
   rig.create('archive', { retentionMs: -1, segmentBytes: 16_384 })
@@ -132,7 +126,7 @@ test('the segments of a topic count only if it has a retention limit', () => {
 })
 
 test('Kafka groups that would be evicted to make room do not count', () => {
-  shrink({ groupsMax: 3, groupIdleMs: 10_000 })
+  changeLimits({ groupsMax: 3, groupIdleMs: 10_000 })
   const kafka = new MixedRig()
   const sizes = ['groupStateBytesMax', 'kafkaOffsetBytesMax']
   const ratios = (): Record<string, number> => ratiosAt('n1', kafka.cluster)

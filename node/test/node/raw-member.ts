@@ -8,7 +8,6 @@ import {
   encodeBatch,
   encodeSettleRequest,
   encodeTakeRequest,
-  encodeWriteRequest,
   type GroupPartition,
   type JoinedTopic,
   type JoinRequest,
@@ -17,8 +16,9 @@ import {
   type SessionMember,
   type Settlement,
   type TakenRecord,
+  type Verb,
 } from '@quorate/protocol'
-import { type Pending, type TestClient, writeResults } from './client.ts'
+import type { Pending, TestClient } from './client.ts'
 import { TestCluster, type TestClusterOptions } from './cluster.ts'
 
 export const utf8 = (text: string) => new TextEncoder().encode(text)
@@ -43,18 +43,15 @@ export class GroupRig {
   }
 
   any(): TestClient {
-    return this.cluster.client(this.cluster.names.find((name) => this.cluster.node(name).running)!)
+    return this.cluster.client()
   }
 
-  call(verb: string, body: object = {}, group = 'g') {
-    const client = this.any()
-    return JSON.parse(
-      client.wait(client.ask(`$Q.1.${verb}.${group}`, chunksOf(utf8(JSON.stringify(body))))).text,
-    )
+  call(verb: Verb, body: object = {}, group = 'g') {
+    return this.any().callGroup(verb, group, body)
   }
 
   get leader(): string {
-    return this.any().call('route', 'jobs').partitions[0].leader
+    return this.any().leaderOf('jobs')
   }
 
   get state(): GroupPartition {
@@ -73,11 +70,7 @@ export class GroupRig {
   }
 
   write(batch: Uint8Array) {
-    const client = this.cluster.client(this.leader)
-    const request = encodeWriteRequest([
-      { topicId: this.topicId, partition: 0, batch: chunksOf(batch) },
-    ])
-    return writeResults(client.wait(client.ask(apiSubject('write'), request)))[0]!
+    return this.cluster.client(this.leader).writeBatch(this.topicId, batch)
   }
 
   member(told: Partial<SessionMember> = {}): RawMember {

@@ -6,7 +6,7 @@ import { sizeLevel } from '../../src/limits/level.ts'
 import { limits } from '../../src/limits/limits.ts'
 import { EntryType, type LogEntry } from '../../src/storage/log/log-entry.ts'
 import { missingEntry } from '../../src/storage/log/missing-entry.ts'
-import { changeLimits } from '../kafka/mixed-rig.ts'
+import { changeLimits } from '../node/per-test.ts'
 import { batchOf, headerOf, LogBuilder } from './log-builder.ts'
 import { Rig, shard } from './partition-rig.ts'
 

@@ -2,8 +2,7 @@
 import { type BundledRecord, FieldReader, FieldWriter } from '@quorate/protocol'
 import { OffsetGaps, timerHash } from '@quorate/protocol/private'
 import fc from 'fast-check'
-import { describe, expect, onTestFinished, test } from 'vitest'
-import { limits } from '../../src/limits/limits.ts'
+import { describe, expect, test } from 'vitest'
 import { topicConfig } from '../../src/metadata/topic-config.ts'
 import { PartitionMachine } from '../../src/partition/machine/machine.ts'
 import { changesOf } from '../../src/partition/parts/change-codec.ts'
@@ -11,6 +10,7 @@ import { delays } from '../../src/partition/parts/delays.ts'
 import type { HeldChange } from '../../src/partition/parts/held-change.ts'
 import { type NamedTimers, timers } from '../../src/partition/parts/timers.ts'
 import { EntryType } from '../../src/storage/log/log-entry.ts'
+import { changeLimits } from '../node/per-test.ts'
 import { batchWith, commit, HeldRig } from './held-rig.ts'
 import { restore, stateOf } from './states.ts'
 
@@ -29,12 +29,6 @@ function find(rig: HeldRig, name: string) {
   }
   const [verdict] = rig.transact({ kind: 'find-timer', hash: timerHash(name), found })
   return verdict === 'committed' ? pending : verdict
-}
-
-function lower(changes: Partial<Record<keyof typeof limits, number>>): void {
-  const before = { ...limits }
-  Object.assign(limits, changes)
-  onTestFinished(() => void Object.assign(limits, before))
 }
 
 const changesByEntry = (rig: HeldRig): HeldChange[][] =>
@@ -83,7 +77,7 @@ describe('a timer', () => {
   })
 
   test('stays if its replacement is refused, and can be replaced in a full partition', () => {
-    lower({ timersMax: 2, delayedRecordsMax: 3 })
+    changeLimits({ timersMax: 2, delayedRecordsMax: 3 })
     const rig = new HeldRig().lead()
     const errors = (...records: BundledRecord[]) => rig.bundle(records).map(({ error }) => error)
     const [ok, full] = [undefined, 'QUORATE_HELD_FULL']
@@ -103,7 +97,7 @@ describe('a timer', () => {
   })
 
   test('is remembered as cancelled until its name is set again, or newer cancellations displace it', () => {
-    lower({ decisionsMax: 2 })
+    changeLimits({ decisionsMax: 2 })
     const rig = new HeldRig().lead()
     const names = ['a', 'b', 'c']
     rig.bundle(names.map((name) => timer(name, name)))

@@ -1,16 +1,10 @@
 // The limits that can stop a group in a partition. Doctor names each, and what it advises lets other records through.
-import { expect, onTestFinished, test } from 'vitest'
-import { limits } from '../../../src/limits/limits.ts'
+import { expect, test } from 'vitest'
 import { watch } from '../../backlog/support/clinic.ts'
 import { type Job, never, range, type Scene, sceneOf } from '../../consuming/support/scene.ts'
+import { changeLimits } from '../../node/per-test.ts'
 
 const retry = { attempts: 'unlimited', backoff: '2s' } as const
-
-function narrow(changes: Partial<Record<keyof typeof limits, number>>): void {
-  const before = { ...limits }
-  Object.assign(limits, changes)
-  onTestFinished(() => void Object.assign(limits, before))
-}
 
 function failBad({ value }: { value: Job }): void {
   if (value.key.startsWith('kbad')) throw new Error('no such customer')
@@ -27,7 +21,7 @@ async function expectDelivery(scene: Scene): Promise<void> {
 }
 
 test('at the limit on failing records, parking them lets other records through', async () => {
-  narrow({ failingRecordsMax: 10 })
+  changeLimits({ failingRecordsMax: 10 })
   const scene = await sceneOf()
   await scene.member('a', { retry }, failBad)
   await scene.send(20, (number) => (number < 10 ? `bad${number}` : number))
@@ -42,7 +36,7 @@ test('at the limit on failing records, parking them lets other records through',
 })
 
 test('if more records of those keys are waiting, fewer attempts let other records through', async () => {
-  narrow({ failingRecordsMax: 10 })
+  changeLimits({ failingRecordsMax: 10 })
   const scene = await sceneOf()
   const member = await scene.member('a', { retry }, failBad)
   await scene.send(110, (number) => (number < 100 ? `bad${number % 10}` : number))
@@ -57,7 +51,7 @@ test('if more records of those keys are waiting, fewer attempts let other record
 })
 
 test('at the limit on scattered unsettled records, parking the older ones lets other records through', async () => {
-  narrow({ partlySettledPagesMax: 1, scatteredPagesMax: 1 })
+  changeLimits({ partlySettledPagesMax: 1, scatteredPagesMax: 1 })
   const scene = await sceneOf()
   await scene.member('a', { retry }, failBad)
   await scene.send(100, (number) => (number % 10 === 0 ? 'bad' : number))
@@ -69,7 +63,7 @@ test('at the limit on scattered unsettled records, parking the older ones lets o
 })
 
 test('a window that running handlers fill is not blamed on a failing record', async () => {
-  narrow({ windowRecordsMax: 64 })
+  changeLimits({ windowRecordsMax: 64 })
   const scene = await sceneOf()
   await scene.member('a', { retry, concurrency: 100 }, (message) => {
     failBad(message)
@@ -86,7 +80,7 @@ test('a window that running handlers fill is not blamed on a failing record', as
 })
 
 test('if the dead-letter queue is full, discarding its dead letters lets other records through', async () => {
-  narrow({ failingRecordsMax: 10, deadLetterBytesMax: 500 })
+  changeLimits({ failingRecordsMax: 10, deadLetterBytesMax: 500 })
   const scene = await sceneOf()
   await scene.member('a', { retry: { attempts: 1 } }, failBad)
   for (const _round of range(2)) {

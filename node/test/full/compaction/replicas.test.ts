@@ -3,7 +3,7 @@ import { apiSubject, chunksOf } from '@quorate/protocol'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { TableRig } from '../../compaction/table-rig.ts'
-import { changeLimits } from '../../kafka/mixed-rig.ts'
+import { changeLimits } from '../../node/per-test.ts'
 
 test('a replica that was away serves the survivors after a snapshot and a power failure', () => {
   const rig = new TableRig(3)

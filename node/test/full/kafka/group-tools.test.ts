@@ -5,8 +5,9 @@ import { doctorText } from '@quorate/cli/group/doctor'
 import { describe, expect, test } from 'vitest'
 import { kafkaErrors } from '../../../src/api/kafka-errors.ts'
 import { RightsRig, refused } from '../../access/rights-rig.ts'
-import { changeLimits, MixedRig } from '../../kafka/mixed-rig.ts'
+import { MixedRig } from '../../kafka/mixed-rig.ts'
 import { KafkaTestClient } from '../../kafka/support.ts'
+import { changeLimits } from '../../node/per-test.ts'
 
 describe('the cursors of a Kafka group', () => {
   test('follow commits in both directions, stay inside the log, and exist only where the group has committed', () => {

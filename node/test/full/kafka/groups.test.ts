@@ -3,8 +3,8 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { kafkaErrors as errors } from '../../../src/api/kafka-errors.ts'
 import { RightsRig } from '../../access/rights-rig.ts'
-import { changeLimits } from '../../kafka/mixed-rig.ts'
 import { KafkaTestClient } from '../../kafka/support.ts'
+import { changeLimits } from '../../node/per-test.ts'
 
 const subscription = Uint8Array.of(0, 0, 0, 0, 0, 1, 0, 6, ...Buffer.from('orders'))
 const assignment = Uint8Array.of(1, 2, 3)
@@ -17,13 +17,7 @@ class Scene extends RightsRig {
   }
 
   coordinator(through = 'n1'): string {
-    const { errorCode, host } = new KafkaTestClient(this.cluster, through).request(
-      'FindCoordinator',
-      { key: 'g' },
-      3,
-    )
-    expect(errorCode).toBe(0)
-    return `n${host.split('.').at(-1)}`
+    return new KafkaTestClient(this.cluster, through).findCoordinator({ key: 'g' }, 3)
   }
 
   otherThan(node: string): string {

@@ -3,14 +3,13 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { TransactionDirectory } from '../../../src/partition/kafka/transaction-directory.ts'
 import { Brokers, TestProducer } from '../../kafka/transactions-rig.ts'
-import { TestCluster } from '../../node/cluster.ts'
+import { checkedCluster } from '../../node/per-test.ts'
 
 const lastEpoch = 32_766
 
 /** Returns a producer with the last epoch, whose open transaction has a record and an offset. */
 function atLastEpoch(timeoutMs?: number) {
-  const cluster = TestCluster.ready('kafka-last-epoch', 1, { kafka: true })
-  onTestFinished(() => expect(cluster.defects).toEqual([]))
+  const cluster = checkedCluster('kafka-last-epoch', 1, { kafka: true })
   cluster.client('n1').create('out', { partitions: 1 })
   const brokers = new Brokers(cluster)
   const producer = TestProducer.started(brokers, 'payments', timeoutMs)

@@ -2,7 +2,8 @@
 
 import { expect, test } from 'vitest'
 import { kafkaDefaults } from '../../../src/handlers/kafka/topic-configs.ts'
-import { changeLimits, MixedRig } from '../../kafka/mixed-rig.ts'
+import { MixedRig } from '../../kafka/mixed-rig.ts'
+import { changeLimits } from '../../node/per-test.ts'
 
 test('a group with members holds retention back without committing, and an abandoned one does not', () => {
   changeLimits({ groupIdleMs: 650_000, groupSeenMs: 1000 })

@@ -1,13 +1,12 @@
 // Tests Kafka transactions in a simulated cluster of three nodes, across failovers and restarts.
 
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { errorIn } from '../../kafka/topics-rig.ts'
 import { Brokers, TestProducer } from '../../kafka/transactions-rig.ts'
-import { TestCluster } from '../../node/cluster.ts'
+import { checkedCluster } from '../../node/per-test.ts'
 
 function start(nodes: number, options: object = {}) {
-  const cluster = TestCluster.ready('kafka-transactions', nodes, { kafka: true })
-  onTestFinished(() => expect(cluster.defects).toEqual([]))
+  const cluster = checkedCluster('kafka-transactions', nodes, { kafka: true })
   cluster.client('n1').create('out', { partitions: 3, ...options })
   const brokers = new Brokers(cluster)
   brokers.coordinatorNode()

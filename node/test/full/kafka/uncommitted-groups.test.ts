@@ -1,7 +1,8 @@
 // The lag of Kafka groups that have not committed, which counts from the offset at which their consumers began to fetch.
 
 import { expect, test } from 'vitest'
-import { changeLimits, MixedRig } from '../../kafka/mixed-rig.ts'
+import { MixedRig } from '../../kafka/mixed-rig.ts'
+import { changeLimits } from '../../node/per-test.ts'
 
 const leaderOf = (rig: MixedRig): string =>
   rig.native().call('route', 'orders').partitions[1].leader

@@ -19,9 +19,9 @@ import { WriteQueue } from '../../../src/partition/leader/write-service.ts'
 import { producers } from '../../../src/partition/parts/producers.ts'
 import { RightsRig } from '../../access/rights-rig.ts'
 import { range } from '../../consuming/support/scene.ts'
-import { changeLimits } from '../../kafka/mixed-rig.ts'
 import { batchOf, type Pending, type TestClient, writeResults } from '../../node/client.ts'
 import { TestCluster } from '../../node/cluster.ts'
+import { changeLimits } from '../../node/per-test.ts'
 
 type Headers = Record<string, string>
 // biome-ignore lint/suspicious/noExplicitAny: replies are looked at field by field

@@ -2,8 +2,8 @@
 // filter settle most records, to stay quick. cluster-tests/test/long/endurance/stuck-keys.test.ts has the real size.
 import { encodeBatch, type TakenRecord } from '@quorate/protocol'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
-import { limits } from '../../../src/limits/limits.ts'
 import { BatchBudget } from '../../../src/partition/leases/partition-batches.ts'
+import { changeLimits } from '../../node/per-test.ts'
 import { GroupRig, noProducer, offsetsOf, type RawMember, utf8 } from '../../node/raw-member.ts'
 
 let rig: GroupRig
@@ -15,12 +15,6 @@ const filter = { wanted: '*' }
 const wanted = { headers: [{ key: 'wanted', value: utf8('') }] }
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at)
 const keyOf = ({ record }: TakenRecord) => new TextDecoder().decode(record.key!)
-
-function narrow(changes: Partial<Record<keyof typeof limits, number>>): void {
-  const before = { ...limits }
-  Object.assign(limits, changes)
-  onTestFinished(() => void Object.assign(limits, before))
-}
 
 /** Sends a batch of `length` records. The first ones have these keys, and the filter rejects the others. */
 function sendAmong(length: number, ...keys: string[]): void {
@@ -57,7 +51,7 @@ function expectRecovery(count: number): void {
 
 // Guarantee 41.
 test('far-apart failing records stop a partition only until the cluster has feature level 8', () => {
-  narrow({ partlySettledPagesMax: 4 })
+  changeLimits({ partlySettledPagesMax: 4 })
   rig = new GroupRig({ filter, retry }, { level: 7, levelMax: 7 })
   for (const at of upTo(12)) sendAmong(4000, `bad${at % 2}`, 'good')
   const before = work(rig.member())
@@ -74,7 +68,7 @@ test('far-apart failing records stop a partition only until the cluster has feat
 
 // Guarantee 41.
 test('a new leader reads only the first records of a failing key before it delivers other keys', () => {
-  narrow({ windowRecordsMax: 1000, deliveryBatchBytesMax: 4096 })
+  changeLimits({ windowRecordsMax: 1000, deliveryBatchBytesMax: 4096 })
   rig = new GroupRig({ filter, retry })
   const member = rig.member()
   sendAmong(100, 'bad')
@@ -96,7 +90,7 @@ test.each([
   ['under one leader', () => {}],
   ['across a failover', () => rig.failOver()],
 ])('many failing keys make room in a window that they have filled, %s', (_how, between) => {
-  narrow({ windowRecordsMax: 256, keyRecordsMax: 64 })
+  changeLimits({ windowRecordsMax: 256, keyRecordsMax: 64 })
   rig = new GroupRig({ retry })
   const bad = upTo(1000).map((at) => `bad${at % 50}`)
   rig.send([...bad, 'good'])
@@ -111,7 +105,7 @@ test.each([
 
 // Guarantee 41.
 test('other keys are delivered while the next record of a recovered key is searched for', () => {
-  narrow({ keyRecordsMax: 1 })
+  changeLimits({ keyRecordsMax: 1 })
   rig = new GroupRig({ filter, retry: { attempts: 'unlimited', backoffMs: [5000] } })
   const member = rig.member()
   sendAmong(1, 'bad')
@@ -131,7 +125,7 @@ test('other keys are delivered while the next record of a recovered key is searc
 
 // Guarantee 41.
 test('a long search for one key does not delay the records that wait behind another key', () => {
-  narrow({ keyRecordsMax: 1 })
+  changeLimits({ keyRecordsMax: 1 })
   rig = new GroupRig({ filter, retry: { attempts: 'unlimited', backoffMs: [5000] } })
   const member = rig.member()
   sendAmong(1, 'bad-old')
