@@ -1,71 +1,128 @@
-// Checks that the table of mutants still fits the sources, and that the recorded search for them stayed
-// within its budgets. full/mutants.test.ts runs the mutants.
-import { readdirSync, readFileSync } from 'node:fs'
-import { dirname, resolve } from 'node:path'
+// Checks that the table of mutants fits the sources, and how a patch finds its place. full/mutant-patches.test.ts
+// changes the sources under each patch, and full/mutants.test.ts runs the mutants.
+import { readdirSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { askMutant } from '../src/mutants/ask.ts'
-import { patchedText } from '../src/mutants/loader.ts'
-import { keptPath, readReport } from '../src/mutants/mutants-chaos.ts'
+import { keptPath } from '../src/mutants/mutants-chaos.ts'
+import { checkedOut, patchedFiles } from '../src/mutants/place.ts'
 import { mutants } from '../src/mutants/table.ts'
 
-const repository = resolve(import.meta.dirname, '../..')
+test('each mutant has a kept plan, and no other plan is kept', () => {
+  const files = readdirSync(dirname(keptPath('any')))
+  expect(files.sort()).toEqual(mutants.map(({ name }) => `${name}.json`).sort())
+})
 
-describe('the report of the whole search', () => {
-  const lines = readReport()
-  const median = (numbers: readonly number[]) =>
-    numbers.toSorted((a, b) => a - b)[Math.floor(numbers.length / 2)]!
-
-  test('has a failing plan of each bug, found within its budget', () => {
-    for (const { name, budget } of mutants) {
-      const own = lines.filter(({ mutant }) => mutant === name)
-      expect(own.length, name).toBeGreaterThanOrEqual(1)
-      for (const { plans, cpuSeconds } of own) {
-        expect(plans, name).toBeLessThanOrEqual(budget.plans)
-        expect(cpuSeconds, name).toBeLessThanOrEqual(budget.cpuSeconds)
-      }
-    }
-  })
-
-  test('shows small plans, made in short time', () => {
-    const steps = lines.map(({ stepsAfter }) => stepsAfter)
-    const seconds = lines.map(({ shrinkCpuSeconds }) => shrinkCpuSeconds)
-    expect(median(steps)).toBeLessThanOrEqual(6)
-    expect(Math.max(...steps)).toBeLessThanOrEqual(10)
-    expect(median(seconds)).toBeLessThanOrEqual(120)
-    expect(Math.max(...seconds)).toBeLessThanOrEqual(600)
-  })
-
-  test('is of the bugs that there are, and so are the kept plans', () => {
-    const names = mutants.map(({ name }) => name).sort()
-    expect([...new Set(lines.map(({ mutant }) => mutant))].sort()).toEqual(names)
-    const files = readdirSync(dirname(keptPath('any')))
-    const kept = files.flatMap((file) => /^(.*)\.json$/.exec(file)?.[1] ?? [])
-    expect(kept.sort()).toEqual(names)
-  })
+test.each(mutants)('each patch of $name has its one place', ({ name, patches }) => {
+  for (const patch of patches) {
+    const [path, patched] = [...patchedFiles({ name, patches: [patch] })][0]!
+    const source = checkedOut.read(path)!
+    expect(patched).not.toBe(source)
+    const pieces = source.split(patch.find)
+    const isVerbatim = pieces.length === 2 && !/\w\0\w/.test(`${patch.find}\0${pieces[1]![0]}`)
+    if (isVerbatim) expect(patched).toBe(pieces.join(patch.replace))
+  }
 })
 
 describe('a patch', () => {
-  test.each(mutants)('of $name has its one place', ({ name, patches }) => {
-    for (const patch of patches) {
-      const source = readFileSync(resolve(repository, patch.file), 'utf8')
-      expect(patchedText(name, [patch], source)).not.toBe(source)
-    }
+  const file = 'node/src/log/count.ts'
+
+  function patched(find: string, replace: string, files: Record<string, string>) {
+    const tree = { read: (path: string) => files[path], paths: () => Object.keys(files) }
+    return Object.fromEntries(patchedFiles({ name: 'm', patches: [{ file, find, replace }] }, tree))
+  }
+
+  test.each([
+    ['literally', 'a = 1', "a = '$&'", 'let a = 1', "let a = '$&'"],
+    [
+      'but not in a comment or a string',
+      'a = 1',
+      'a = 2',
+      "// a = 1\nf('a = 1')\na = 1",
+      "// a = 1\nf('a = 1')\na = 2",
+    ],
+    [
+      'after a template and a pattern',
+      'a = 1',
+      'a = 2',
+      `f(\`\${{ b }}'\`, /'/); a = 1`,
+      `f(\`\${{ b }}'\`, /'/); a = 2`,
+    ],
+    ['in another layout', 'f(a, b)', 'f(b, a)', 'f(\n  a, // first\n  b,\n)', 'f(b, a)'],
+    ['with a renamed variable', 'n > log.end', 'n >= log.end', 'at > log.end', 'at >= log.end'],
+    ['with a longer name', 'n > log.end', 'n > 0', 'n > log.endIndex', 'n > 0'],
+    [
+      'with a renamed field',
+      'this.#n += 1',
+      'this.#n += 2',
+      'this.#count += 1',
+      'this.#count += 2',
+    ],
+    ['with a field that is named like a variable', 'b = a.n', 'b = n', 'b = a.at', 'b = n'],
+    ['with a renamed type', 'log: Log = a', 'log: Log = b', 'let log: Wal = a', 'let log: Wal = b'],
+    [
+      'with the key of a shorthand property',
+      'f({ n })',
+      'g({ n })',
+      'f({ n: at })',
+      'g({ n: at })',
+    ],
+    [
+      'with the fewest renamed names',
+      'f(a, b, c)',
+      'f()',
+      'f(a, b, x)\nf(a, x, y)',
+      'f()\nf(a, x, y)',
+    ],
+    [
+      'whose old name is local to another method',
+      'f(n)',
+      'f(-n)',
+      'class A {\n  a(n, m) {}\n  b(at) { f(at) }\n}',
+      'class A {\n  a(n, m) {}\n  b(at) { f(-at) }\n}',
+    ],
+  ])('replaces its place %s', (_, find, replace, source, expected) => {
+    expect(patched(find, replace, { [file]: source })).toEqual({ [file]: expected })
   })
 
-  const patches = [{ file: 'f.ts', find: 'a = 1', replace: 'a = $&' }]
-
-  test('replaces the one place it names, literally', () => {
-    expect(patchedText('m', patches, 'let a = 1\n')).toBe('let a = $&\n')
+  test.each([
+    ['a literal differs', 'a = 1', 'let a = 2'],
+    ['an operator differs', 'a > b', 'a >= b'],
+    ['a keyword differs', 'a = true', 'a = false'],
+    ['two names have become one', 'f(a, b)', 'f(a, a)'],
+    ['most names differ', 'f(a, b)', 'g(x, b)'],
+    ['the old variable is still visible', 'f(a)', 'function g(a, b) { f(b) }'],
+    ['the old function is still imported', 'f(a)', "import { f } from 'f'\ng(a)"],
+    ['the old member is still used', 'log.end > 0', 'f(wal.end)\nlog.start > 0'],
+    ['the statement goes on', 'a = f(b)\n', 'a = f(b).c'],
+    ['the statement has got a condition', '  f(b)\n', 'if (a) f(b)'],
+  ])('fits nowhere if %s', (_, find, source) => {
+    expect(() => patched(find, '', { [file]: source })).toThrow('It fits nowhere.')
   })
 
-  test.each(['let a = 2', 'a = 1; a = 1'])(
-    'that does not fit %j exactly once is an error',
-    (text) => {
-      expect(() => patchedText('m', patches, text)).toThrow('mutant m: f.ts holds')
-    },
-  )
+  test.each(['a = 1\na = 1', 'b = 1\nc = 1'])('that fits %j twice is an error', (source) => {
+    expect(() => patched('a = 1', '', { [file]: source })).toThrow(`places: ${file}:1, ${file}:2.`)
+  })
+
+  test('whose replacement uses the new name for something else is an error', () => {
+    expect(() => patched('f(a)', 'f(a + b)', { [file]: 'f(b)' })).toThrow("uses 'b'")
+  })
+
+  test.each(['raft/src/count.ts', 'node/src/tally.ts'])('follows its file to %s', (path) => {
+    const files = { [path]: 'f(a)', 'node/src/other.ts': 'f(b)' }
+    expect(patched('f(a)', 'g(a)', files)).toEqual({ [path]: 'g(a)' })
+  })
+
+  test('does not take another file while its own exists', () => {
+    const files = { [file]: '', 'node/src/other.ts': 'f(a)' }
+    expect(() => patched('f(a)', '', files)).toThrow('It fits nowhere.')
+  })
 
   test('of a file that is never loaded is an error', async () => {
     await expect(askMutant('unloaded', 'search', 1, 1)).rejects.toThrow('was loaded 0 times')
+  })
+
+  test('that crashes the build does not count as found', async () => {
+    await expect(askMutant('crashing', 'search', 1, 1)).rejects.toThrow(/crashes.*ReferenceError/)
   })
 })

@@ -28,7 +28,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     name: 'expired-pause-counted',
     harm: 'a cut counts the indexes of a node whose pause has expired',
     patches: [
-      inPause('this.#pause = undefined // The pause has expired', '// The pause has expired'),
+      inPause('leader.resume()\n    this.#pause = undefined', 'leader.resume()\n    '),
       inCut('const answerShare = 0.8', 'const answerShare = 8'),
     ],
     says: noInstant,
@@ -88,7 +88,10 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     name: 'torn-transaction-unreported',
     harm: 'the report of a recovery leaves out torn transactions',
     patches: [
-      inBackup('replay/build-report')('transactions: listed.map(', 'transactions: [].map('),
+      inBackup('replay/build-report')(
+        'listed.map((mismatch) => transactionOf(',
+        '[].map((mismatch) => transactionOf(',
+      ),
     ],
     says: /the torn transaction \S+ is not reported/,
   },
@@ -112,7 +115,12 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'mark-scope-changed',
     harm: 'the marks of a restored group are no longer found',
-    patches: [inSource('handlers/consumers/join')('issuerOf(id)', 'issuerOf(Infinity)')],
+    patches: [
+      inSource('handlers/consumers/join')(
+        'context.cluster.topicIds.issuerOf(id)',
+        'context.cluster.topicIds.issuerOf(Infinity)',
+      ),
+    ],
     says: /had the mark scope/,
   },
   {
@@ -126,8 +134,8 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a saved delay id of the lost history cancels another record',
     patches: [
       inEntries(
-        'const delayedNumber = offset',
-        'const delayedNumber = machine.part(delays).nextNumber',
+        'const delayedNumber = offset\n',
+        'const delayedNumber = machine.part(delays).nextNumber\n',
       ),
     ],
     says: /the delayed numbers of \S+ continue at/,
@@ -165,7 +173,10 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     name: 'calendar-jump-omitted',
     harm: 'the records of an old backup expire as soon as it is restored',
     patches: [
-      inEntries('const calendarJumpMs = Math.max(', 'const calendarJumpMs = 0 * Math.max('),
+      inEntries(
+        'const calendarJumpMs = Math.max(0, appendTimeMs',
+        'const calendarJumpMs = 0 * Math.max(0, appendTimeMs',
+      ),
     ],
     says: /has expired because its backup was old/,
   },

@@ -41,8 +41,8 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a reset discards the dead letters and parked records that it does not deliver again',
     patches: [
       inFile('node/src/handlers/groups/reset.ts')(
-        'context.metadata().state.level >= sizeLevel',
-        'false',
+        'keepsSetAside = context.metadata().state.level >= sizeLevel',
+        'keepsSetAside = false',
       ),
     ],
     says: /is discarded by a reset/,

@@ -19,7 +19,12 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'stream-without-probe',
     harm: 'an idle stream never notices that its other end has gone',
-    patches: [inStream('this.#publish(this.#message(StreamKind.data))', 'this.#sentMs = nowMs')],
+    patches: [
+      inStream(
+        'timerSlackMs) {\n      this.#publish(this.#message(StreamKind.data))',
+        'timerSlackMs) {\n      this.#sentMs = nowMs',
+      ),
+    ],
     says: /stays open after its other end has gone/,
   },
 ]

@@ -80,7 +80,12 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'new-session-keeps-records',
     harm: 'handlers of an ended session are not aborted',
-    patches: [inClient('session')('member.loseAll(`the session', 'void (`the session')],
+    patches: [
+      inClient('session')(
+        'this.#settlements.loseAll()\n    for (const member of this.#members.values()) {\n      member.loseAll(',
+        'this.#settlements.loseAll()\n    for (const member of this.#members.values()) {\n      void (',
+      ),
+    ],
     says: /has begun a new session/,
   },
   {
@@ -94,7 +99,10 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a member goes on with what an earlier leader gave it',
     patches: [
       inClient('consumed-topic')('return term === known', 'return true'),
-      inClient('consumed-topic')('member.loseBefore(partition, term)', 'continue'),
+      inClient('consumed-topic')(
+        'this.subscriptions) {\n      for (const member of members.values()) member.loseBefore(partition, term)',
+        'this.subscriptions) {\n      for (const member of members.values()) continue',
+      ),
     ],
     says: /of a later term|starts beside/,
   },

@@ -10,7 +10,9 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'growth-stream-misses-partition',
     harm: 'a running stream never reads a partition that was added',
-    patches: [inReader('this.#addWhileReading(route.partitionCounts)', 'void 0')],
+    patches: [
+      inReader('untilEnd) this.#addWhileReading(route.partitionCounts)', 'untilEnd) void 0'),
+    ],
     says: /the running stream of the growing topic skips/,
   },
   {

@@ -12,7 +12,10 @@ const inCommits = inPartition('parts/commits')
 /** A decided half message can be decided again, and then has its batches back. */
 const reopened = (state: 'committed' | 'aborted') => [
   // A decision is stored packed and has no room for its hold, so the build keeps the holds in a map of its own.
-  inHolds('      isHalf,\n', '      isHalf, kept: endedHolds.set(id, hold),\n'),
+  inHolds(
+    'committed === true,\n      isHalf,\n',
+    'committed === true,\n      isHalf, kept: endedHolds.set(id, hold),\n',
+  ),
   inHolds('const unasked: Checks', 'const endedHolds = new Map()\nconst unasked: Checks'),
   inHolds('  checkInvariants(): void {\n', '  checkInvariants(): void {\n    return\n'),
   inHolds(
@@ -29,8 +32,8 @@ const reopened = (state: 'committed' | 'aborted') => [
     const state = this.stateOf(id)\n`,
   ),
   inRules(
-    'const hold = table.get(id)\n',
-    'const hold = table.ended(id) ? { ...table.ended(id), committed: false } : table.get(id)\n',
+    'const hold = table.get(id)\n  if (hold === undefined || hold.committed)',
+    'const hold = table.ended(id) ? { ...table.ended(id), committed: false } : table.get(id)\n  if (hold === undefined || hold.committed)',
   ),
 ]
 
@@ -107,8 +110,8 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a client without an answer drops a part of what is committed',
     patches: [
       inFile('client/src/core/transact/transaction.ts')(
-        'this.#end(undecided(',
-        'this.#drop(), this.#end(undecided(',
+        '(this.#uncertain) this.#end(undecided(',
+        '(this.#uncertain) this.#drop(), this.#end(undecided(',
       ),
     ],
     says: /is committed, and lost/,

@@ -34,7 +34,12 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'kafka-out-of-range-unconfirmed',
     harm: 'a deposed leader makes a Kafka consumer reset its position',
-    patches: [inFetch('yield* confirmedEnd(local)', 'log.endOffset')],
+    patches: [
+      inFetch(
+        'yield* confirmedEnd(local)\n    if (end === undefined) return kafkaErrors.NOT_LEADER_OR_FOLLOWER',
+        'log.endOffset\n    if (end === undefined) return kafkaErrors.NOT_LEADER_OR_FOLLOWER',
+      ),
+    ],
     says: /must reset its position/,
   },
   {

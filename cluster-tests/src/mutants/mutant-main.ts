@@ -34,7 +34,16 @@ const shrinkLimitMs = 600_000
 const unloaded: Omit<Mutant, 'harm' | 'budget'> = {
   name: 'unloaded',
   says: /./,
-  patches: [{ file: 'node/src/main.ts', find: 'hostOfNode', replace: 'hostOfNode' }],
+  patches: [
+    { file: 'node/src/main.ts', find: 'host: hostOfNode()', replace: 'host: hostOfNode()' },
+  ],
+}
+
+/** Calls a function that does not exist: proves that the crash does not count as finding a bug. */
+const crashing: typeof unloaded = {
+  name: 'crashing',
+  says: /./,
+  patches: [{ file: 'raft/src/step.ts', find: '  dispatch(raft, input)\n', replace: '  gone()\n' }],
 }
 
 function cpuSeconds(): number {
@@ -43,12 +52,16 @@ function cpuSeconds(): number {
 }
 
 async function main([name, mode, ...rest]: readonly string[]): Promise<MutantResult> {
-  const mutant = [...mutants, unloaded].find((each) => each.name === name)
+  const mutant = [...mutants, unloaded, crashing].find((each) => each.name === name)
   if (mutant === undefined) throw new Error(`no mutant ${String(name)}`)
   const { parsePlan, planOfSeed, runPlan, shrinkPlan } = await loadMutant(mutant)
   /** Runs a plan and returns the violations that match the mutant's `says`. */
   const violated = (plan: Plan) => {
-    return runPlan(plan).violations.filter((text) => mutant.says.test(text))
+    const violations = runPlan(plan).violations.filter((text) => mutant.says.test(text))
+    const crash = violations.find((text) => /\b(?:ReferenceError|TypeError)\b/.test(text))
+    if (crash !== undefined)
+      throw new Error(`mutant ${mutant.name} crashes instead of doing its harm: ${crash}`)
+    return violations
   }
   const started = cpuSeconds()
   if (mode === 'replay') {

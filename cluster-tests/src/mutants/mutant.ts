@@ -19,7 +19,7 @@ export interface Mutant {
 export interface Patch {
   /** The path, relative to the repository root. */
   readonly file: string
-  /** The text to replace. It must occur exactly once in the file. */
+  /** The code to replace, as whole tokens. It must fit exactly one place, as place.ts and matches.ts describe. */
   readonly find: string
   readonly replace: string
 }

@@ -1,7 +1,8 @@
 // `npm run chaos -- mutants [NAME…] [--failures N] [--shrink-seconds N]` measures how quickly
 // random plans find each mutant, and how far those plans shrink. Each failing plan adds a line to
-// mutants/report.jsonl, and the next run continues after the mutant's last line. The smallest plan
-// is kept in mutants/NAME.json. The run stops if a mutant is not found within its budget.
+// reports/mutants.jsonl, and the next run continues after the mutant's last line. The smallest plan
+// is kept in mutants/NAME.json. The command fails if a mutant is not found within its budget, or
+// if its plan does not become small.
 import { execFileSync } from 'node:child_process'
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
@@ -17,12 +18,15 @@ export const mutantsUsage = `usage: npm run chaos -- mutants [NAME…] [--failur
   --failures N  failing plans of each that are to be in the report (default 3)
   --shrink-seconds N  time to make one smaller (default 600)`
 
+/** The most steps that a kept plan may have. */
+export const keptStepsMax = 10
+
 const folder = resolve(import.meta.dirname, '../..')
-const reportPath = resolve(folder, 'mutants/report.jsonl')
+const reportPath = resolve(folder, 'reports/mutants.jsonl')
 export const keptPath = (name: string): string => resolve(folder, `mutants/${name}.json`)
 
 /** One failing plan, found and made smaller. */
-export interface MutantLine {
+interface MutantLine {
   readonly commit: string
   readonly mutant: string
   readonly kind: string
@@ -55,12 +59,19 @@ export async function mutantsChaos(commandLine: readonly string[]): Promise<numb
       isComplete = false
       break
     }
+    for (const { seed, cpuSeconds, stepsAfter } of linesOf(mutant.name)) {
+      if (cpuSeconds <= mutant.budget.cpuSeconds && stepsAfter <= keptStepsMax) continue
+      process.stdout.write(
+        `${mutant.name} took ${cpuSeconds} of ${mutant.budget.cpuSeconds} CPU seconds until seed ${seed}, whose plan keeps ${stepsAfter} of at most ${keptStepsMax} steps\n`,
+      )
+      isComplete = false
+    }
   }
   process.stdout.write(`${tableOf(readReport()).join('\n')}\n`)
   return isComplete ? 0 : 1
 }
 
-export function readReport(): readonly MutantLine[] {
+function readReport(): readonly MutantLine[] {
   if (!existsSync(reportPath)) return []
   const lines = readFileSync(reportPath, 'utf8').split('\n')
   return lines.filter((line) => line !== '').map((line) => JSON.parse(line) as MutantLine)

@@ -35,8 +35,8 @@ export const nodeMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'raft/src/leader.ts',
-        find: '    serving: false,\n',
-        replace: '    serving: true,\n',
+        find: '    reads: new ReadQueue(),\n    serving: false,\n',
+        replace: '    reads: new ReadQueue(),\n    serving: true,\n',
       },
       {
         file: 'node/src/partition/leader/position-service.ts',
@@ -58,8 +58,9 @@ export const nodeMutants: readonly Mutant[] = [
       },
       {
         file: 'node/src/partition/leader/fetch-service.ts',
-        find: 'host.log.read({ offset }, { index: host.applied, bytes }',
-        replace: 'host.log.read({ offset }, { index: host.log.lastIndex, bytes }',
+        find: 'let inline = true\n    host.log.read({ offset }, { index: host.applied, bytes }',
+        replace:
+          'let inline = true\n    host.log.read({ offset }, { index: host.log.lastIndex, bytes }',
       },
     ],
     budget: { plans: 30, cpuSeconds: 60 },

@@ -1,6 +1,6 @@
 // All bugs that the simulator must find. They are put in while a child process loads its modules
 // (loader.ts): no product file knows of them and none is changed. Each patch must fit exactly one
-// place and its file must really be loaded, else the test fails. Drawn plans must find each within its
+// place (place.ts), and its file must really be loaded, else the test fails. Drawn plans must find each within its
 // budget, by a violation that speaks of its harm; its small plan in `mutants/` must find it again, and
 // the unbroken build must pass that plan.
 import { accessMutants } from './access-mutants.ts'

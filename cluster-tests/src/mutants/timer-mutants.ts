@@ -25,7 +25,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     patches: [
       inTicks(
         '    if (skipped === 0) return true\n',
-        `    const { lastTickMs, throughMs } = draft.part(schedules).get(number)
+        `    const { lastTickMs, throughMs } = draft.part(schedules).get(number)!
     const isInherited = lastTickMs === throughMs && !this.planned?.has(number)
     this.planned = (this.planned ?? new Set()).add(number)
     if (isInherited && skipped === 0) ticks.unshift(lastTickMs)

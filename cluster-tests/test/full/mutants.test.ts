@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { type Plan, parsePlan, runPlan } from 'quorate/laboratory'
 import { afterAll, describe, expect, test } from 'vitest'
 import { MutantProcess } from '../../src/mutants/ask.ts'
-import { keptPath } from '../../src/mutants/mutants-chaos.ts'
+import { keptPath, keptStepsMax } from '../../src/mutants/mutants-chaos.ts'
 import { mutants } from '../../src/mutants/table.ts'
 
 const limitMs = 180_000
@@ -38,7 +38,7 @@ describe.each(mutants)('a build in which $harm', ({ name }) => {
     timeout: limitMs,
   }, async () => {
     const plan = keptPlan(name)
-    expect(plan.steps.length).toBeLessThanOrEqual(10)
+    expect(plan.steps.length).toBeLessThanOrEqual(keptStepsMax)
     const { violations, plans } = await child.ask(name, 'replay', keptPath(name), seedsTried)
     expect(violations).not.toEqual([])
     const seed = plan.seed + plans - 1
