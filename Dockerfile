@@ -1,19 +1,21 @@
-# One node of a cluster. Debian, not Alpine: Node 24 and the CRC library are built for glibc.
-# Optional dependencies stay in (the native CRC is one); only the Node runtimes that the repository
-# pins for contributors go, since this image brings its own.
+# The image of a node and of the `quorate` command. It holds the package that `npm run pack` builds, in /quorate.
+# The base is Debian and not Alpine, because the CRC library is built for glibc.
 FROM node:24-bookworm-slim AS build
-WORKDIR /quorate
+WORKDIR /source
 COPY . .
-RUN npm ci --omit=dev --no-audit --no-fund \
-  && rm -rf node_modules/node-linux-* node_modules/node-darwin-* node_modules/node-bin-* \
-  # `npm ci` has built the console into node/public, so its sources and its bundler can go.
-  && rm -rf console node_modules/vite node_modules/rolldown node_modules/@rolldown \
-  && rm -rf node_modules/lightningcss* node_modules/preact node_modules/uplot \
-  && rm -rf node_modules/.bin bench cluster-tests examples docs
+RUN npm ci --include-workspace-root --workspace quorate --workspace console --ignore-scripts --no-audit --no-fund \
+  && npm run pack
+WORKDIR /quorate
+# With the repository's lock file, npm installs the versions that were tested, and only those that the package needs.
+RUN tar -xzf /source/.pack/tarballs/quorate-[0-9]*.tgz --strip-components 1 \
+  && cp /source/package-lock.json . \
+  && npm install --omit=dev --ignore-scripts --no-audit --no-fund \
+  && rm package-lock.json
 
 FROM node:24-bookworm-slim
 ENV NODE_ENV=production
 COPY --from=build /quorate /quorate
+COPY deploy /quorate/deploy
 RUN ln -s /quorate/node/bin/quorate.js /usr/local/bin/quorate \
   # A new volume takes the owner of the folder it is mounted on.
   && mkdir -p /plan /data/n1 /data/n2 /data/n3 \
