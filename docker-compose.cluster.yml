@@ -76,8 +76,9 @@ services:
       - "127.0.0.1:4222:4222"
       - "127.0.0.1:8222:8222"
       - "127.0.0.1:9092:9092"
+    # The health check goes through a shell, because Podman 4.3 splits the arguments of a CMD at their spaces.
     healthcheck:
-      test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8222/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
+      test: ["CMD-SHELL", "node -e \"fetch('http://127.0.0.1:8222/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))\""]
       interval: 2s
       timeout: 5s
       retries: 30
@@ -100,7 +101,7 @@ services:
       - "127.0.0.1:8223:8223"
       - "127.0.0.1:9093:9093"
     healthcheck:
-      test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8223/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
+      test: ["CMD-SHELL", "node -e \"fetch('http://127.0.0.1:8223/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))\""]
       interval: 2s
       timeout: 5s
       retries: 30
@@ -123,7 +124,7 @@ services:
       - "127.0.0.1:8224:8224"
       - "127.0.0.1:9094:9094"
     healthcheck:
-      test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8224/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
+      test: ["CMD-SHELL", "node -e \"fetch('http://127.0.0.1:8224/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))\""]
       interval: 2s
       timeout: 5s
       retries: 30

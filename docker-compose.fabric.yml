@@ -93,8 +93,9 @@ services:
       - n1:/data/n1
     ports:
       - "127.0.0.1:8222:8222"
+    # The health check goes through a shell, because Podman 4.3 splits the arguments of a CMD at their spaces.
     healthcheck:
-      test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8222/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
+      test: ["CMD-SHELL", "node -e \"fetch('http://127.0.0.1:8222/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))\""]
       interval: 2s
       timeout: 5s
       retries: 30
@@ -116,7 +117,7 @@ services:
     ports:
       - "127.0.0.1:8223:8223"
     healthcheck:
-      test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8223/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
+      test: ["CMD-SHELL", "node -e \"fetch('http://127.0.0.1:8223/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))\""]
       interval: 2s
       timeout: 5s
       retries: 30
@@ -138,7 +139,7 @@ services:
     ports:
       - "127.0.0.1:8224:8224"
     healthcheck:
-      test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:8224/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
+      test: ["CMD-SHELL", "node -e \"fetch('http://127.0.0.1:8224/readyz').then(r => process.exit(r.ok ? 0 : 1), () => process.exit(1))\""]
       interval: 2s
       timeout: 5s
       retries: 30

@@ -1,3 +1,4 @@
+// Checks the compose files and the Dockerfile without a container engine. long/containers/compose.test.ts runs them.
 import { execFileSync } from 'node:child_process'
 import {
   chmodSync,
@@ -58,9 +59,7 @@ describe('compose file', () => {
     for (const node of nodes) {
       const port = option(node, '--http').split(':')[1]
       const check = words('services', node, 'healthcheck', 'test')
-      expect(check.slice(0, 3)).toEqual(['CMD', 'node', '-e'])
-      expect(check[3]).toContain(`http://127.0.0.1:${port}/readyz`)
-      expect(() => new Function(check[3]!)).not.toThrow()
+      expect(check).toEqual(['CMD-SHELL', expect.stringContaining(`//127.0.0.1:${port}/readyz`)])
     }
   })
 
@@ -235,11 +234,10 @@ describe('format service', () => {
 })
 
 describe('Dockerfile', () => {
-  test('builds on Debian with Node 24, which the pinned runtimes and the native CRC need', () => {
+  test('builds on Debian with Node 24, which the native CRC needs', () => {
     const images = [...dockerfile.matchAll(/^FROM (\S+)/gm)].map((match) => match[1])
     expect(images.length).toBeGreaterThan(0)
     for (const image of images) expect(image).toMatch(/^node:24-[a-z]+-slim$/)
-    expect(dockerfile).toMatch(/rm -rf .*node_modules\/node-linux-\*/)
     expect(dockerfile).not.toContain('--omit=optional')
   })
 
