@@ -119,11 +119,13 @@ jobs:
       - run: .ci/install helm
       - run: .ci/install site
       - run: .ci/install frameworks
-      # The tests create cgroups and network namespaces, which needs root.
+      - uses: mamba-org/setup-micromamba@v2
+      - run: sudo env "PATH=$PATH" .ci/install containers
+      # The tests create cgroups and network namespaces, which needs root. They build the image from npm's cache.
       - name: Run the long tier as root
         run: |
           sudo git config --system --add safe.directory '*'
-          sudo env "PATH=$PATH" CI=true npm run test:long
+          sudo env "PATH=$PATH" CI=true "npm_config_cache=$HOME/.npm" npm run test:long
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

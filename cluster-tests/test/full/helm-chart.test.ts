@@ -1,4 +1,4 @@
-// Checks the manifests of the Helm chart. long/process/kubernetes-page.test.ts runs their commands.
+// Checks the manifests of the Helm chart. long/containers/kubernetes-page.test.ts installs it.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'

@@ -44,6 +44,9 @@ export const kubernetesValidatePython = resolve(
   '../../../.cache/kubernetes-validate/bin/python',
 )
 
+/** The folder with Compose, Kubernetes and the files of a minimal Debian. */
+export const containerPrograms = resolve(import.meta.dirname, '../../../.cache/containers')
+
 const runtimes = resolve(import.meta.dirname, '../../../.cache/runtimes/node_modules')
 /** The programs besides the pinned Node under which the client must work. */
 export const runtimeCommands = {
@@ -154,6 +157,11 @@ const prerequisites = {
     isMet: () => existsSync(helmCommand()) && existsSync(kubernetesValidatePython),
     advice:
       'Helm or kubernetes-validate is not installed. Install Python 3 with venv, and helm or micromamba, then run .ci/install helm.',
+  },
+  containers: {
+    isMet: () => pathOf('podman') !== undefined && existsSync(`${containerPrograms}/installed`),
+    advice:
+      'Podman, Compose or Kubernetes is not installed. Install micromamba, then run sudo .ci/install containers.',
   },
   'power-cut': {
     isMet: () => powerCutProblem() === undefined,

@@ -1,4 +1,4 @@
-// The lines with `npm`, `npx`, `quorate` or `nats` that the pages give to paste, and for each the test
+// The lines with `npm`, `npx`, `quorate`, `nats` or `docker` that the pages give to paste, and for each the test
 // that runs it or the reason why none does. A new line belongs to pasted-commands.test.ts unless a row
 // here says otherwise, and that test fails until it runs the line.
 import { readdirSync, readFileSync } from 'node:fs'
@@ -21,6 +21,11 @@ const skipped = new Set(['node_modules', '.git', '.cache', '.pack', 'dist', 'pac
 export const elsewhere: readonly Row[] = [
   { lines: /^npx quorate dev --kafka$/, runBy: 'cli/test/full/process/dev.test.ts' },
   {
+    lines: /docker compose /,
+    pages: ['docs/start/installing.md', 'docs/operating/fabric.md'],
+    runBy: 'cluster-tests/test/long/containers/compose.test.ts',
+  },
+  {
     lines: /quorate (?:topic|group|user|produce) /,
     pages: ['docs/guides/kafka.md'],
     runBy: 'cluster-tests/test/full/process/kafka-interop.test.ts',
@@ -33,7 +38,7 @@ export const elsewhere: readonly Row[] = [
   {
     lines: /quorate /,
     pages: ['docs/operating/kubernetes.md'],
-    runBy: 'cluster-tests/test/long/process/kubernetes-page.test.ts',
+    runBy: 'cluster-tests/test/long/containers/kubernetes-page.test.ts',
   },
   {
     lines: /quorate /,
@@ -183,5 +188,5 @@ function linesOf(text: string): string[] {
       (block ?? unit ?? example!).replaceAll('\\\n', ' ').split(/\n|(?<=npm ci) && /),
     )
     .map((line) => line.replace(/(?:^| +)#.*/, '').trim())
-    .filter((line) => /(?<![\w./-])(?:npm|npx|quorate|nats) /.test(line))
+    .filter((line) => /(?<![\w./-])(?:npm|npx|quorate|nats|docker) /.test(line))
 }

@@ -8,7 +8,7 @@ export const repository: string = resolve(import.meta.dirname, '../../../..')
 export const chart = 'deploy/helm/quorate'
 
 /** The types below have only the fields that the tests read. */
-export interface Container {
+interface Container {
   readonly name: string
   readonly command: readonly string[]
   readonly env: readonly {
@@ -17,47 +17,30 @@ export interface Container {
     readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } }
   }[]
   readonly volumeMounts: readonly { name: string; mountPath: string; readOnly?: boolean }[]
-  readonly securityContext: { readonly readOnlyRootFilesystem?: boolean }
   readonly ports?: readonly { readonly name: string; readonly containerPort: number }[]
-  readonly lifecycle?: { readonly preStop: { readonly exec: Pick<Container, 'command'> } }
-  readonly startupProbe?: Probe
-  readonly readinessProbe?: Probe
-  readonly livenessProbe?: Probe
 }
 
-interface Probe {
-  readonly httpGet: { readonly path: string; readonly port: string }
-}
-
-export interface PodSpec {
-  readonly securityContext: { readonly runAsUser: number; readonly runAsGroup: number }
+interface PodSpec {
   readonly initContainers?: readonly Container[]
   readonly containers: readonly Container[]
-  readonly volumes: readonly {
-    readonly name: string
-    readonly emptyDir?: object
-    readonly nfs?: object
-    readonly configMap?: { readonly name: string }
-    readonly secret?: { readonly secretName: string }
-  }[]
+  readonly volumes: readonly object[]
 }
 
-export interface PodTemplate {
+interface PodTemplate {
   readonly metadata: { readonly labels: Readonly<Record<string, string>> }
   readonly spec: PodSpec
 }
 
 interface Kinds {
-  StatefulSet: { spec: { replicas: number; serviceName: string; template: PodTemplate } }
+  StatefulSet: { spec: { template: PodTemplate } }
   CronJob: { spec: { jobTemplate: { spec: { template: PodTemplate } } } }
   NetworkPolicy: { spec: { ingress: object[] } }
   ServiceMonitor: { spec: { endpoints: object[] } }
-  ConfigMap: { data: Record<string, string> }
   Service: { spec: { clusterIP?: string; selector: Record<string, string> } }
   PodDisruptionBudget: { spec: { selector: { matchLabels: Record<string, string> } } }
 }
 
-export interface Manifest {
+interface Manifest {
   readonly kind: string
   readonly metadata: { readonly name: string }
 }
