@@ -2,7 +2,7 @@
 // been replaced. It stores a 128-bit hash of each key instead of the key, in open-addressed tables of typed arrays. The
 // hash need not be cryptographic, because whoever can write a colliding key to a topic can also overwrite the key
 // itself.
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import type { KeyedRecord } from '../reading/packed-records.ts'
 
 /** A slot has four words of the hash, the record's size, one unused word, and the offset as a 64-bit float. */
@@ -38,7 +38,7 @@ class HashTable {
   /** Returns the slot that has `hash`, or else the free slot where it belongs. */
   find(): number {
     const { words, mask } = this
-    for (let slot = inBounds(hash[0]) & mask; ; slot = (slot + 1) & mask) {
+    for (let slot = (hash[0] ?? outOfBounds()) & mask; ; slot = (slot + 1) & mask) {
       const at = slot * slotWords
       if (words[at + sizeWord] === 0) return slot
       const isSame = words[at] === hash[0] && words[at + 1] === hash[1]
@@ -51,7 +51,7 @@ class HashTable {
     const { words, mask } = this
     let hole = slot
     for (let next = (slot + 1) & mask; !this.isFree(next); next = (next + 1) & mask) {
-      const distance = (next - inBounds(words[next * slotWords])) & mask
+      const distance = (next - (words[next * slotWords] ?? outOfBounds())) & mask
       if (distance < ((next - hole) & mask)) continue
       copySlot(words, next, words, hole)
       hole = next
@@ -64,7 +64,7 @@ class HashTable {
     const larger = new HashTable(2 * (this.mask + 1))
     for (let slot = 0; slot <= this.mask; slot += 1) {
       if (this.isFree(slot)) continue
-      let free = inBounds(this.words[slot * slotWords]) & larger.mask
+      let free = (this.words[slot * slotWords] ?? outOfBounds()) & larger.mask
       while (!larger.isFree(free)) free = (free + 1) & larger.mask
       copySlot(this.words, slot, larger.words, free)
     }
@@ -75,7 +75,7 @@ class HashTable {
 
 function copySlot(from: Int32Array, slot: number, to: Int32Array, toSlot: number): void {
   for (let word = 0; word < slotWords; word += 1)
-    to[toSlot * slotWords + word] = inBounds(from[slot * slotWords + word])
+    to[toSlot * slotWords + word] = from[slot * slotWords + word] ?? outOfBounds()
 }
 
 const offsetAt = (slot: number): number => (slot * slotWords) / 2 + 3
@@ -104,7 +104,7 @@ export class KeyMap {
   set(record: KeyedRecord, sizeBytes: number): boolean {
     if (record.keyFrom >= 0) {
       const number = hashKey(record)
-      let table = inBounds(this.#tables[number])
+      let table = this.#tables[number] ?? outOfBounds()
       let slot = table.find()
       if (table.isFree(slot) && table.size + 1 > loadMax * (table.mask + 1)) {
         if (2 * (table.mask + 1) * slotBytes * tableCount > this.#bytesMax) return false
@@ -114,8 +114,8 @@ export class KeyMap {
       }
       const at = slot * slotWords
       if (table.isFree(slot)) table.size += 1
-      for (let word = 0; word < 4; word += 1) table.words[at + word] = inBounds(hash[word])
-      this.liveBytes -= inBounds(table.words[at + sizeWord])
+      for (let word = 0; word < 4; word += 1) table.words[at + word] = hash[word] ?? outOfBounds()
+      this.liveBytes -= table.words[at + sizeWord] ?? outOfBounds()
       table.words[at + sizeWord] = sizeBytes
       table.offsets[offsetAt(slot)] = record.offset
     }
@@ -129,10 +129,10 @@ export class KeyMap {
    */
   isReplaced(record: KeyedRecord, sizeBytes: number): boolean {
     if (record.keyFrom >= 0) {
-      const table = inBounds(this.#tables[hashKey(record)])
+      const table = this.#tables[hashKey(record)] ?? outOfBounds()
       const slot = table.find()
       if (table.isFree(slot)) return false
-      if (inBounds(table.offsets[offsetAt(slot)]) > record.offset) return true
+      if ((table.offsets[offsetAt(slot)] ?? outOfBounds()) > record.offset) return true
       table.delete(slot)
     }
     if (record.offset >= this.from) this.liveBytes -= sizeBytes
@@ -153,7 +153,7 @@ function hashKey({ bytes, keyFrom, keyTo }: KeyedRecord): number {
   for (let at = keyFrom; at < keyTo + 8; at += 4) {
     let word = 0
     for (let byte = Math.min(at + 3, keyTo - 1); byte >= at; byte -= 1)
-      word = (word << 8) | inBounds(bytes[byte])
+      word = (word << 8) | (bytes[byte] ?? outOfBounds())
     d ^= word
     for (let round = 0; round < 2; round += 1) {
       a = (a + b) | 0

@@ -9,7 +9,7 @@ import { type ClusterLevel, groupSettingsLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import type { MetadataMachine } from '../../metadata/machine.ts'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import { isOfReplays } from '../cursors/cursor.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
 import type { DiscardReason } from '../parts/cursor-entry.ts'
@@ -94,7 +94,8 @@ export class DeadLetterIndex {
     this.#writer.afterCommit((isCommitted) => {
       for (const { offset } of dead) this.#leaving.delete(offset)
       if (isCommitted && kind === 'replay') {
-        for (const [groupId, [first]] of byGroup) this.#replayed(groupId, inBounds(first).offset)
+        for (const [groupId, [first]] of byGroup)
+          this.#replayed(groupId, (first ?? outOfBounds()).offset)
       }
       if (isCommitted) done({ value: dead.length })
       else done({ error: new QuorateError('QUORATE_UNKNOWN_OUTCOME') })

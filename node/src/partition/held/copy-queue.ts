@@ -6,7 +6,7 @@
 
 import { type Chunks, chunksOf, joinChunks, sliceChunks } from '@quorate/protocol'
 import { groupBy } from '@quorate/protocol/private'
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import type { LogStart } from '../../replication/log-start.ts'
 import { all, type Task, waitFor } from '../../scheduling/task.ts'
 import { sectionsOf } from '../../storage/log/compound-entry.ts'
@@ -85,7 +85,7 @@ export class CopyQueue {
     const { names, batches } = round
     let byteLength = 0
     for (; round.next < names.length && byteLength < this.#uncommittedBytesMax; round.next += 1) {
-      const [name, bytes] = [inBounds(names[round.next]), batches[round.next]]
+      const [name, bytes] = [names[round.next] ?? outOfBounds(), batches[round.next]]
       if (placeIn(draft, name) === undefined) {
         this.#leadership.probe.reached('held.ended-while-copied')
         continue
@@ -299,7 +299,7 @@ function spansOf(indexes: readonly number[]): number[][] {
   const spans: number[][] = []
   for (const index of indexes.toSorted((one, other) => one - other)) {
     const last = spans.at(-1)
-    if (last !== undefined && index < inBounds(last[0]) + nearEntries) last.push(index)
+    if (last !== undefined && index < (last[0] ?? outOfBounds()) + nearEntries) last.push(index)
     else spans.push([index])
   }
   return spans

@@ -4,7 +4,7 @@
 
 import type { TransactResult } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import { type Delays, delays } from '../parts/delays.ts'
 import { schedules } from '../parts/schedules.ts'
@@ -180,14 +180,21 @@ export class DueHeap {
   /** Removes the earliest record and returns its number. The heap must not be empty. */
   takeFirst(): number {
     const first = required(this.#numbers[0], 'the heap is not empty')
-    const [number, dueMs] = [inBounds(this.#numbers.pop()), inBounds(this.#dueMs.pop())]
+    const [number, dueMs] = [
+      this.#numbers.pop() ?? outOfBounds(),
+      this.#dueMs.pop() ?? outOfBounds(),
+    ]
     const { size } = this
     if (size === 0) return first
     let at = 0
     for (let child = 1; child < size; child = 2 * at + 1) {
       if (
         child + 1 < size &&
-        this.#isBefore(child + 1, inBounds(this.#numbers[child]), inBounds(this.#dueMs[child]))
+        this.#isBefore(
+          child + 1,
+          this.#numbers[child] ?? outOfBounds(),
+          this.#dueMs[child] ?? outOfBounds(),
+        )
       )
         child += 1
       if (!this.#isBefore(child, number, dueMs)) break
@@ -200,21 +207,25 @@ export class DueHeap {
 
   /** Visits the records from the root down. If `visit` returns false, the records below that one are skipped. */
   visit(visit: (number: number, dueMs: number) => boolean, at = 0): void {
-    if (at >= this.size || !visit(inBounds(this.#numbers[at]), inBounds(this.#dueMs[at]))) return
+    if (
+      at >= this.size ||
+      !visit(this.#numbers[at] ?? outOfBounds(), this.#dueMs[at] ?? outOfBounds())
+    )
+      return
     this.visit(visit, 2 * at + 1)
     this.visit(visit, 2 * at + 2)
   }
 
   #isBefore(at: number, number: number, dueMs: number): boolean {
     return this.#dueMs[at] === dueMs
-      ? inBounds(this.#numbers[at]) < number
-      : inBounds(this.#dueMs[at]) < dueMs
+      ? (this.#numbers[at] ?? outOfBounds()) < number
+      : (this.#dueMs[at] ?? outOfBounds()) < dueMs
   }
 
   /** Moves the element at `from` into the free slot, and returns the slot that it vacated. */
   #fill(free: number, from: number): number {
-    this.#numbers[free] = inBounds(this.#numbers[from])
-    this.#dueMs[free] = inBounds(this.#dueMs[from])
+    this.#numbers[free] = this.#numbers[from] ?? outOfBounds()
+    this.#dueMs[free] = this.#dueMs[from] ?? outOfBounds()
     return from
   }
 }

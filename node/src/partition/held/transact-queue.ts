@@ -3,7 +3,7 @@
 // request is answered once. If leadership ends while its entry is uncommitted, the outcome is unknown.
 import type { ErrorCode, TransactResult } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import { type Task, waitFor } from '../../scheduling/task.ts'
 import { takeApplied } from '../service/take-applied.ts'
 import type { HeldOperation, Transacted } from './node-holds.ts'
@@ -92,7 +92,7 @@ export class TransactQueue {
     for (const request of this.#releasing) {
       const { operations, results, untilMs } = request
       const waits = (at: number): boolean =>
-        results[at] === 'committed' && isReleasing(inBounds(operations[at]))
+        results[at] === 'committed' && isReleasing(operations[at] ?? outOfBounds())
       while (request.through < results.length && !waits(request.through)) request.through += 1
       if (request.through < results.length && nowMs < untilMs) nextMs = Math.min(nextMs, untilMs)
       else {

@@ -6,7 +6,7 @@
 import type { Clock } from '@quorate/actors'
 import { kafkaTopicName } from '@quorate/protocol/private'
 import { type ClusterLevel, groupsLevel, sizeLevel } from '../../limits/level.ts'
-import { inBounds, required } from '../../observe/invariants.ts'
+import { outOfBounds, required } from '../../observe/invariants.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
 import { RecentTimes } from '../../observe/recent-times.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
@@ -266,7 +266,7 @@ export class PartitionLeader implements LeaderContext {
     const nowMs = this.clock.monotonicMs()
     if (index >= this.#timedIndex) this.commitTimes.end(nowMs)
     while ((this.#proposals[0]?.index ?? Infinity) <= index)
-      commitSeconds.observe((nowMs - inBounds(this.#proposals.shift()).sinceMs) / 1000)
+      commitSeconds.observe((nowMs - (this.#proposals.shift() ?? outOfBounds()).sinceMs) / 1000)
   }
 
   /**

@@ -16,7 +16,7 @@ import {
 } from '@quorate/protocol'
 import { gapText, type OffsetGap } from '@quorate/protocol/private'
 import type { CallResult } from '../../api/request.ts'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import type { RaftHost } from '../../replication/raft-host.ts'
 import { type StoredBatch, sectionsOf } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
@@ -264,7 +264,7 @@ export class BatchReader {
     from = 0,
   ): void {
     for (let at = from; at < items.length; at += 1) {
-      const item = inBounds(items[at])
+      const item = items[at] ?? outOfBounds()
       const batch = this.#keptAt(item.offset)
       if (batch === undefined) {
         this.at(item.offset, (error) => (error ? done(error) : this.each(items, visit, done, at)))

@@ -31,7 +31,7 @@ import {
   writeVarint,
   writeVarlong,
 } from '@quorate/protocol/private'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import type { StoredBatch } from '../../storage/log/compound-entry.ts'
 
 /** A record whose key is in `bytes` from `keyFrom` up to `keyTo`. `keyFrom` is -1 if it has no key. */
@@ -232,14 +232,14 @@ export function batchesOfRecords(records: readonly RawRecord[], bytesMax: number
       wholeBytes += record.contentTo - record.batchFrom
       continue
     }
-    const bodyBytes = bodyBytesOf(record, inBounds(run.records[0]))
+    const bodyBytes = bodyBytesOf(record, run.records[0] ?? outOfBounds())
     run.byteLength += varintByteLength(bodyBytes) + bodyBytes
     builtBytes += varintByteLength(bodyBytes) + bodyBytes
   }
   const buffer = allocate(builtBytes)
   let position = 0
   return runs.map((run) => {
-    if (run.byteLength === 0) return wholeBatchOf(inBounds(run.records[0]))
+    if (run.byteLength === 0) return wholeBatchOf(run.records[0] ?? outOfBounds())
     position += run.byteLength
     return writeBatch(buffer.subarray(position - run.byteLength, position), run.records)
   })
@@ -257,7 +257,7 @@ function wholeBatchOf({ bytes, batchFrom, contentTo, offset, storedMs }: RawReco
 }
 
 function continues(run: readonly RawRecord[], record: RawRecord): boolean {
-  const { offset, storedMs, timestampMs, batchFrom } = inBounds(run[0])
+  const { offset, storedMs, timestampMs, batchFrom } = run[0] ?? outOfBounds()
   return (
     batchFrom < 0 &&
     record.batchFrom < 0 &&
@@ -288,7 +288,7 @@ function writeHead(bytes: Uint8Array, from: number, record: RawRecord, first: Ra
 function writeBatch(bytes: Uint8Array, records: readonly RawRecord[]): StoredBatch {
   let at = batchHeaderBytes
   for (const record of records) {
-    at = writeHead(bytes, at, record, inBounds(records[0]))
+    at = writeHead(bytes, at, record, records[0] ?? outOfBounds())
     bytes.set(record.bytes.subarray(record.contentFrom, record.contentTo), at)
     at += record.contentTo - record.contentFrom
   }
@@ -301,7 +301,7 @@ function sealed(
   records: readonly RawRecord[],
   compression: Compression,
 ): StoredBatch {
-  const first = inBounds(records[0])
+  const first = records[0] ?? outOfBounds()
   let maxTimestampMs = first.timestampMs
   for (const { timestampMs } of records) maxTimestampMs = Math.max(maxTimestampMs, timestampMs)
   writeBatchHeader(bytes, {

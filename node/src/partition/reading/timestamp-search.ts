@@ -5,7 +5,7 @@
 import { type ErrorCode, QuorateError, readBatchHeader, type WalkedBatch } from '@quorate/protocol'
 import { VarintReader } from '@quorate/protocol/private'
 import type { CallResult } from '../../api/request.ts'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import { runTask, type Task, waitFor } from '../../scheduling/task.ts'
 import { batchesOf, type ReadableBatch } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
@@ -134,7 +134,7 @@ class TimestampSearch {
   #nextRange(): KeptRange | undefined {
     const part = this.#leadership.machine.part(kept)
     for (let at = part.positionOf(this.#offset); at < part.ranges.length; at += 1) {
-      const range = inBounds(part.ranges[at])
+      const range = part.ranges[at] ?? outOfBounds()
       const highestMs = range.maxTimestampMs ?? rangeTimestamps.get(range) ?? unknownTimestamp
       if (highestMs >= this.#wantedMs) return range
       this.#passedMs = Math.max(this.#passedMs, highestMs)

@@ -3,7 +3,7 @@
 // parts/cursors.ts applies the entries.
 
 import { chunksOf, joinChunks, maxBatchBytes } from '@quorate/protocol'
-import { inBounds } from '../../observe/invariants.ts'
+import { outOfBounds } from '../../observe/invariants.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
 import type { Cut, Ended, EndKind } from '../cursors/cursor.ts'
@@ -102,7 +102,7 @@ export class CursorWriter {
 
   applied(index: number): void {
     while ((this.#outstanding[0]?.index ?? Infinity) <= index) {
-      const { waiting, progress } = inBounds(this.#outstanding.shift())
+      const { waiting, progress } = this.#outstanding.shift() ?? outOfBounds()
       for (const done of waiting) done(true)
       for (const [groupId, { failures }] of progress) {
         if (failures.some(({ dead }) => dead)) this.died?.(groupId)
