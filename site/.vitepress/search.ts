@@ -79,8 +79,21 @@ export const search: DefaultTheme.LocalSearchOptions = {
           ['increas', 'rais'],
           ['reduc', 'decreas', 'shrink'],
           ['duplicat', 'twic'],
+          ['concurrency', 'concurrent', 'concurrently', 'parallel', 'parallelism'],
         ]
-        return synonyms.find((stems) => stems.includes(stem))?.[0] ?? stem
+        // The prose spells out words that readers, flags and options abbreviate.
+        const abbreviations = [
+          ['maximum', 'max'],
+          ['minimum', 'min'],
+          ['messag', 'msg'],
+          ['configurat', 'configur', 'config'],
+          ['certificat', 'cert'],
+          ['databas', 'db'],
+          ['directory', 'dir'],
+          ['environment', 'env'],
+          ['transact', 'txn'],
+        ]
+        return [...synonyms, ...abbreviations].find((stems) => stems.includes(stem))?.[0] ?? stem
       },
     },
     searchOptions: {
