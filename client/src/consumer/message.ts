@@ -20,7 +20,7 @@ import { streamRecord, type TopicRecord } from '../stream/stream-record.ts'
 export interface Message<Value> extends TopicRecord<Value> {
   /**
    * The topic, partition and offset, as in `'orders/3/17'`. It stays the same across retries and
-   * replays.
+   * replays. A topic that is deleted and created again reuses the ids of the old one.
    */
   readonly id: string
   /** The number of this attempt, starting at 1. The broker keeps the count, so it survives crashes. */
