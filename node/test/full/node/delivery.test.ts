@@ -371,7 +371,7 @@ describe('records', () => {
     first.settle(taken.slice(0, 1), { kind: 'fail' })
     first.settle(taken.slice(1500, 2500))
     first.renew({ members: [] })
-    rig.call('group-reset', { orderBy: 'key' }, 'g.jobs')
+    rig.any().callGroup('group-reset', 'g', { orderBy: 'key' }, 'jobs')
     expect(rig.member({ orderBy: 'key' }).drain()).toHaveLength(2000)
   })
 
