@@ -22,6 +22,7 @@ const firstResults = {
   restore: 'docs/operating/backups.html',
   'How do I back up the cluster?': 'docs/operating/backups.html',
   'publishing compressed messages': 'docs/guides/producing.html',
+  'max message size': 'docs/guides/producing.html',
   'dead letter': 'docs/guides/retries.html',
 }
 
