@@ -27,7 +27,7 @@ export interface ScopeOwner {
   enter(run: () => void): void
 }
 
-/** Where a task continues after a wait. */
+/** Resumes a task after a wait, either inside the actor or directly in the callback that has ended the wait. */
 type Resumer = Pick<ScopeOwner, 'enter'>
 
 const inPlace: Resumer = { enter: (run) => run() }

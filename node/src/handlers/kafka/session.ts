@@ -32,7 +32,7 @@ interface Session extends SharedState {
   nextFetched: ShardId | undefined
 }
 
-/** What an adapter knows about a request besides its body. */
+/** The context of one Kafka request, together with the state that its connection keeps between requests. */
 export interface SessionExchange extends KafkaExchange {
   readonly session: Session
 }

@@ -31,7 +31,10 @@ export function streamKey({ topic, partition }: KafkaWrite, header: BatchHeader)
 
 /** The streams of one connection that have been refused as unknown. */
 export class UnknownProducers {
-  /** The sequence number of the latest batch in each stream. The stream that was refused first comes first. */
+  /**
+   * The sequence number of the latest batch for each stream, which is one producer's writes to one partition. The entries
+   * are in the order in which their streams were first refused.
+   */
   readonly #latest = new Map<string, number>()
 
   /**

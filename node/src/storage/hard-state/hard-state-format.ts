@@ -67,7 +67,7 @@ export function hardStatePaths(folder: string): readonly [string, string] {
   return [`${folder}/hard.A`, `${folder}/hard.B`]
 }
 
-/** Returns the letter of the file at this position in `hardStatePaths`. */
+/** The term and the vote are stored in two files, A and B. Returns which of them has this index in `hardStatePaths`. */
 export function letterOf(position: number): 'A' | 'B' {
   return position === 0 ? 'A' : 'B'
 }
