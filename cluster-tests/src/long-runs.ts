@@ -110,7 +110,7 @@ export const longRuns: Readonly<Record<string, LongRun>> = {
       await using cluster = await PlannedCluster.start()
       await using run = new OrdersRun(cluster, server, orders)
       const result = await run.run(seed)
-      // Transaction checks must have committed one order in 50, and rolled back as many.
+      // Transaction checks must have committed at least one order in 50, and rolled back as many.
       const rare = Object.entries(result.askedBack).filter(([, count]) => count < orders / 50)
       const problems = [
         ...result.problems,

@@ -102,7 +102,7 @@ export const search: DefaultTheme.LocalSearchOptions = {
         query.match(
           /(?:back up|set up|log in|time[sd]? out|data center|\w+n['’]t)\b|[\p{L}\p{N}_]+/giu,
         ) ?? [],
-      // A question has words that its answer lacks. A section still ranks higher the more of them it has.
+      // A section need not contain every word of a question, but it ranks higher the more of them it has.
       combineWith: 'OR',
       boost: { title: 2, titles: 1.5, text: 1, links: 0.75 },
       // Only the last word may be unfinished, and only longer words may have a typo, because "lag" must not find "log".

@@ -1,6 +1,5 @@
-// Loaded before anything else (`node --import`): puts the bug that CHAOS_MUTANT names into this process
-// and the processes it starts, so that any command can be watched with it. docs/reference/testing.md
-// does that.
+// Puts the bug that CHAOS_MUTANT names into this process and the processes that it starts, so that you can see how any
+// command behaves with that bug. Load this file before all others, with `node --import`.
 import { patchSources } from './loader.ts'
 import { mutantOf } from './table.ts'
 

@@ -39,7 +39,7 @@ const unloaded: Omit<Mutant, 'harm' | 'budget'> = {
   ],
 }
 
-/** Calls a function that does not exist: proves that the crash does not count as finding a bug. */
+/** Calls a function that does not exist. It proves that a crash does not count as finding a bug. */
 const crashing: typeof unloaded = {
   name: 'crashing',
   says: /./,

@@ -68,7 +68,7 @@ function candidatesOf(patch: Patch, tree: SourceTree): PlacedMatch[] {
   const paths = tree.paths()
   const moved = paths.filter((path) => basename(path) === basename(patch.file)).flatMap(matchesIn)
   if (moved.length > 0) return moved
-  // Almost any short text fits somewhere in a workspace if its names may differ, so here they may not.
+  // Renames are not allowed in this search, because with them almost any short text would match somewhere in a workspace.
   const names = tokensOf(patch.find).filter(({ role }) => role !== undefined)
   const hasAllNames = (source = '') => names.every(({ text }) => source.includes(text))
   return paths

@@ -8,7 +8,7 @@ export interface Token {
   /** The range in the source. It is empty for a token that the source only implies, such as a trailing comma. */
   readonly start: number
   readonly end: number
-  /** Is set for a name. A member is a private name, the key of a property, or a name after a dot. */
+  /** Undefined unless the token is a name. A member is a private name, the key of a property, or a name after a dot. */
   readonly role: 'member' | 'variable' | undefined
   readonly startsLine: boolean
   /** The innermost bracket that is open at this token. */
@@ -25,7 +25,7 @@ type Word = Pick<Token, 'text' | 'start' | 'end' | 'startsLine'> & { readonly is
 export const openers: readonly string[] = ['(', '[', '{']
 export const closers: readonly string[] = [')', ']', '}']
 
-/** Reserved words cannot be renamed. These words are not reserved, but are used as if they were. */
+/** The contextual keywords. Like reserved words, they never count as renamed. */
 const keywords = /^(?:as|async|await|let|of|readonly|satisfies|static|undefined|yield)$/
 
 /** For a piece of a file, `outer` is the bracket that is open where the piece begins. */

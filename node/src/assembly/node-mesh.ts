@@ -1,4 +1,4 @@
-// Creates a node's mesh, and tells it who the node is and where its peers are.
+// Creates a node's mesh, and gives it the node's identity and the addresses of its peers.
 
 import { noProbe } from '@quorate/actors'
 import { meshEvents, type ServingPeers } from '../duties/mesh-events.ts'

@@ -1,5 +1,5 @@
-// Reacts to what arrives through the mesh, and to links that come and go. A Raft message goes to the replica that it
-// names, and a request goes to doors/nats/peers.ts.
+// Handles the messages that arrive through the mesh, and links that open or close. A Raft message goes to the replica
+// that it names, and a request goes to doors/nats/peers.ts.
 
 import type { RaftMessage } from '@quorate/raft'
 import type { Peers } from '../api/peers.ts'

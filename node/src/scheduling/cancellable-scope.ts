@@ -122,7 +122,7 @@ export class CancellableScope implements TaskHost {
     const forget = this.whenCancelled(clear)
   }
 
-  /** Takes the steps of a task on its behalf, until it ends or the scope is cancelled. */
+  /** Wraps a task, and runs it step by step until it ends or the scope is cancelled. */
   *#adopt<Result>(task: Task<Result>, resumer: Resumer): Task<Result> {
     /** Undefined while the task runs. A running generator cannot be ended from outside, so the loop does that. */
     let wait: RevocableWait | undefined
@@ -162,7 +162,7 @@ export class CancellableScope implements TaskHost {
   }
 }
 
-/** Runs the `finally` blocks of a suspended task. A block that waits is left at that point. */
+/** Runs the `finally` blocks of a suspended task. If such a block waits, the rest of it is skipped. */
 function unwind(task: Task<unknown>): void {
   while (!task.return(undefined).done);
 }

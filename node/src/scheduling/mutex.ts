@@ -1,9 +1,9 @@
-// Lets tasks take turns, in the order in which they ask. A task that is cancelled gives up its turn or its place.
+// A first-in, first-out mutex for tasks. A task that is cancelled releases the mutex, or leaves its queue.
 
 import { Signal, type Task } from './task.ts'
 
 export class Mutex {
-  /** One signal for each task that has asked, oldest first. The first has the turn. */
+  /** One signal for each task in `run`, oldest first. The first task holds the mutex. */
   readonly #queue = new Set<Signal>();
 
   /** Runs `task` once all earlier ones have ended. */

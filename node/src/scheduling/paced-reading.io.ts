@@ -5,7 +5,7 @@ import { type Payer, TimeShares } from './time-shares.ts'
 
 /** The clock is read after each slice of this size. */
 const sliceBytes = 8 * 1024
-/** The socket's input has not been parsed yet, so all of it has one account. */
+/** The socket's input has not been parsed yet, so all of it is charged to one account. */
 const allInput: Payer = { login: undefined, door: 'fabric', peer: 'all input' }
 
 /**

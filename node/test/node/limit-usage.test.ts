@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { limitWarnings } from '@quorate/cli/common/limit-warnings'
 import type { Diagnosis } from '@quorate/protocol'
-import { afterEach, expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { sizeLevel } from '../../src/limits/level.ts'
 import { watchedLimits } from '../../src/limits/watched-limits.ts'
 import { keyBytesMax } from '../../src/partition/intake/key-capacity.ts'
@@ -13,7 +13,10 @@ import { changeLimits } from './per-test.ts'
 
 let rig: RightsRig
 
-afterEach(() => expect(rig.cluster.defects).toEqual([]))
+function startRig(...settings: ConstructorParameters<typeof RightsRig>): void {
+  rig = new RightsRig(...settings)
+  onTestFinished(() => expect(rig.cluster.defects).toEqual([]))
+}
 
 function ratiosAt(node: string, cluster = rig.cluster): Record<string, number> {
   const text = cluster.node(node).broker!.metrics.render()
@@ -37,7 +40,7 @@ function delay(topic: string, count: number, partition = 0): string | undefined 
 }
 
 test('a node has one series for each watched limit, however many partitions it has, and warns of none at first', () => {
-  rig = new RightsRig(1, { kafka: true })
+  startRig(1, { kafka: true })
   rig.create('orders', { partitions: 8 })
   const ratios = ratiosAt('n1')
   expect(Object.keys(ratios)).toEqual(Object.keys(watchedLimits))
@@ -47,7 +50,7 @@ test('a node has one series for each watched limit, however many partitions it h
 
 test('a limit of partitions warns from 80% on, and is full exactly when sends are refused', () => {
   changeLimits({ delayedRecordsMax: 10 })
-  rig = new RightsRig(3)
+  startRig(3)
   rig.create('reminders', { partitions: 3 })
   rig.create('orders')
   expect(delay('reminders', 7, 1)).toBeUndefined()
@@ -73,7 +76,7 @@ test('a limit of partitions warns from 80% on, and is full exactly when sends ar
 
 test('a limit of the cluster has one line, although every node reports it', () => {
   changeLimits({ topicsMax: 5 })
-  rig = new RightsRig(3)
+  startRig(3)
   for (const topic of ['a', 'b', 'c', 'd']) rig.create(topic)
   expect(lines()).toEqual([
     '! the limit topicsMax is 80% full in the cluster (4 of 5 topics); when it is full, no topic or dead-letter queue can be created; remove unused topics with `quorate topic rm`',
@@ -82,7 +85,7 @@ test('a limit of the cluster has one line, although every node reports it', () =
 
 test("the disk warns while sends still succeed, and names the node's largest topics", () => {
   const diskReserveBytes = 2 ** 26
-  rig = new RightsRig(1, { diskReserveBytes })
+  startRig(1, { diskReserveBytes })
   rig.create('orders')
   for (let count = 0; count < 8; count += 1) rig.owner.client.produce('orders', 'x'.repeat(65_536))
   const { disk } = rig.cluster.node('n1')
@@ -96,7 +99,7 @@ test("the disk warns while sends still succeed, and names the node's largest top
 
 test("a group's limits appear only in that group's diagnosis, and only for users who may see it", () => {
   changeLimits({ failingRecordsMax: 5 })
-  rig = new RightsRig(1)
+  startRig(1)
   rig.create('orders')
   for (const group of ['billing', 'hidden']) rig.join(group, 'orders')
   rig.bury('hidden', 'orders')
@@ -116,7 +119,7 @@ test("a group's limits appear only in that group's diagnosis, and only for users
 test('the segments of a topic count only if it has a retention limit', () => {
   changeLimits({ rollPointsMax: 4 })
   // At the latest feature level, the list of segments is thinned before it is full.
-  rig = new RightsRig(1, { level: sizeLevel - 1, levelMax: sizeLevel - 1 })
+  startRig(1, { level: sizeLevel - 1, levelMax: sizeLevel - 1 })
   rig.create('archive', { retentionMs: -1, segmentBytes: 16_384 })
   for (let count = 0; count < 5; count += 1) rig.owner.client.produce('archive', 'x'.repeat(16_384))
   expect(fullest('rollPointsMax')).toBe(0)
@@ -137,6 +140,7 @@ test('Kafka groups that would be evicted to make room do not count', () => {
   expect(ratios()).toMatchObject({ groupsMax: 0, groupStateBytesMax: 0, kafkaOffsetBytesMax: 0 })
   kafka.commit('first', [2])
   expect(ratios()['groupsMax']).toBe(1 / 3)
+  expect(kafka.cluster.defects).toEqual([])
 })
 
 test('the advice for each limit names only commands and flags that exist', () => {
@@ -151,7 +155,7 @@ test('the advice for each limit names only commands and flags that exist', () =>
 })
 
 test('a node that has no room for idempotency keys appears in the diagnosis of the topics that it stores', () => {
-  rig = new RightsRig(1)
+  startRig(1)
   rig.cluster.crash('n1')
   rig.cluster.start('n1', { memory: { idempotencyKeyBytes: 2 * keyBytesMax } })
   rig.cluster.untilReady()

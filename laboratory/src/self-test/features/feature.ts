@@ -47,7 +47,7 @@ export type FeatureCounters = Readonly<Record<string, number | Readonly<Record<s
 export interface FeatureHooks extends ClusterAddition, FeatureFaults {
   /** The earliest simulated time at which the nodes may start. */
   readonly startMs?: number
-  /** Returns false while the harness must wait with `step`. It is called after every event, so it must be cheap. */
+  /** Returns false while the harness must not begin `step` yet. It is called after every event, so it must be cheap. */
   isReadyFor?(step: RunStep): boolean
   /** Sends requests at the moment when the topic under test is requested. It must not let time pass. */
   createTopics?(): void

@@ -75,7 +75,7 @@ class ZoneChecks implements FeatureHooks {
 
   /** Rebalances the cluster, and waits until it has finished and names no avoidable risk. */
   #spread(): boolean {
-    // Nothing can move to a node that stays down.
+    // No replica can move to a node that stays down.
     if ([...this.#cluster.away].some((node) => !this.#leaving.has(node))) return true
     // A cluster that was formed at a low feature level may only now reach the level that supports zones.
     const { plan } = this.#cluster

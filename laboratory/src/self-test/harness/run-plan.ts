@@ -136,7 +136,7 @@ class Run {
     this.#startMs = Math.max(this.#startMs, hooks.startMs ?? 0)
   }
 
-  /** Returns the hooks of all features in the run. Pass the name of a hook that has an order of its own. */
+  /** Returns the hooks of all features in the run. With `name`, they are in the order for that hook (all-features.ts). */
   #hooks(name?: OrderedHook): FeatureHooks[] {
     const first = (name && this.#first?.[name]) ?? []
     const ordered = new Set([...first, ...this.#features.keys()])

@@ -41,7 +41,7 @@ export class SoakChurn {
     clearInterval(this.#writing)
   }
 
-  /** Takes one topic from its creation to its deletion. Rejects if either of them fails. */
+  /** Creates, fills, reads and deletes one topic. Rejects if the creation or the deletion fails. */
   async cycle(): Promise<void> {
     const { admin } = this.#owner
     await this.#change(

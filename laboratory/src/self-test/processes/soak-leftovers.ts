@@ -38,7 +38,7 @@ export async function untilCleanedUp(
   await cluster.waitUntil('the nodes have cleaned up', isClean, { timeoutMs: 60_000, everyMs: 500 })
 }
 
-/** Describes the files that a node should have given up. `replicas` includes that of the metadata log. */
+/** Describes the files that a node should have deleted or closed. `replicas` includes that of the metadata log. */
 export function leftoversOf(
   { id, pid, data }: Pick<LocalNode, 'id' | 'pid' | 'data'>,
   replicas: number,

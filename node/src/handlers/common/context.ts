@@ -102,7 +102,7 @@ export type OperationHandler<Each extends Verb> = (
 
 export type Handlers<Verbs extends Verb> = { readonly [Each in Verbs]: OperationHandler<Each> }
 
-/** A `Dispatch` that can be given the handler. The operations of the Kafka door have no other. */
+/** A `Dispatch` that also accepts the handler as an argument, which is how Kafka's adapters run their operations. */
 export type DispatchWithHandler = <Each extends Verb>(
   call: ApiCall<Each>,
   handler?: OperationHandler<Each>,

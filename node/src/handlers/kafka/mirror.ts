@@ -131,7 +131,7 @@ function* follow(
 
 export class OffsetMirror {
   readonly #context: Context
-  /** The coordinator at the previous tick. Each term has its own. */
+  /** The coordinator service at the previous tick. A different object means that a new term has begun. */
   #coordinator: CoordinatorService | undefined
 
   constructor(context: Context) {
@@ -147,7 +147,7 @@ export class OffsetMirror {
   }
 }
 
-/** Runs until the term ends. The first round sends all groups, because the previous coordinator may have left any. */
+/** Runs until the term ends. The first round sends all groups, because any of them may have unsent offsets. */
 function* mirrorInRounds(context: Context, coordinator: CoordinatorService): Task {
   /** The groups whose offsets have not reached all their partitions yet. */
   const pending = new Set<string>()

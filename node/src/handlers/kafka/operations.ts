@@ -77,7 +77,7 @@ export function oneOperation<
   }
 }
 
-/** Returns the task of a handler that has nothing to wait for. */
+/** Returns a task that ends at once with this value, for a handler that has nothing to wait for. */
 export function ready<Reply>(reply: Reply): Task<Reply> {
   return waitFor((resume) => resume(reply))
 }

@@ -82,7 +82,7 @@ export class Mover {
   readonly #node: MoverDependencies
   /** The partition's groups, by group id. The map is empty once leadership has ended. */
   readonly #sources: ReadonlyMap<number, Source>
-  /** The ids of the groups that have a task in `#moveAll`. */
+  /** The ids of the groups for which `#moveAll` is running. */
   readonly #moving = new Set<number>()
   readonly #turns = new Mutex()
 
@@ -92,7 +92,7 @@ export class Mover {
     this.#sources = sources
   }
 
-  /** Starts to move the dead letters of a group, whose applied cursor has some. */
+  /** Starts to move a group's dead letters. Call it when the group's applied cursor has dead letters. */
   add(groupId: number): void {
     if (this.#moving.has(groupId)) return
     this.#moving.add(groupId)

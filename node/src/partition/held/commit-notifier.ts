@@ -25,7 +25,7 @@ export class CommitNotifier {
   readonly #released: (ids: readonly string[]) => void
   /** For each committed transaction, the number of participants that have not made its records readable yet. */
   readonly #unreleased = new Map<string, number>()
-  /** The participants that still have to be notified. Each has one task in `#notify`. */
+  /** The participants that still have to be notified. `#notify` is running once for each. */
   readonly #participants = new Map<ShardKey, Participant>()
   /** The callbacks of `whenReleased`, by transaction. */
   readonly #watchers = new Map<string, Set<() => void>>()

@@ -267,7 +267,7 @@ export function* readHeld(
 }
 
 /**
- * Reads the last of `spans` until none is left, and passes each entry to `take`. `isKept` means that the entry was in
+ * Removes spans from the end of the list, reads them, and passes each entry to `take`. `isKept` means that the entry was in
  * memory. A failed read empties the list, which also stops the other tasks that share it.
  */
 function* readSpans(

@@ -20,7 +20,7 @@ export class InDoubtResolver {
   readonly undecided = new Map<string, ShardId>()
   readonly #own: LedHolds
   readonly #others: OtherPartitions
-  /** The coordinators that have a task in `#ask`. */
+  /** The coordinators for which `#ask` is running. */
   readonly #asked = new Set<ShardKey>()
   #isWatching = false
 

@@ -88,7 +88,7 @@ export class LeaseRanges {
   }
 }
 
-/** The token must belong to the range. */
+/** Returns the key that is leased with this token, which must belong to the range. */
 export function keyIn(range: LeaseRange, token: number): number {
   return range.keys[token - range.token] ?? outOfBounds()
 }

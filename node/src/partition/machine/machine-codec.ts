@@ -135,7 +135,7 @@ export class MachineDecoder implements StateReader<MachineState> {
     this.#goOn()
   }
 
-  /** Call it only once, and not after `read` has thrown. */
+  /** Returns the decoded state. Call it only once, and not after `read` has thrown. */
   finish(): MachineState {
     this.#ended = true
     return required(this.#goOn(), 'a decoder that has failed or finished is not used again')

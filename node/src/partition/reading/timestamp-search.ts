@@ -57,7 +57,7 @@ export function findTimestamp(
   const failed = (error: unknown): never => {
     throw error
   }
-  // A search reads only committed records, so it takes its time from the leadership's scope but does not end with it.
+  // A search reads only committed records, so it may outlast the leadership. It uses only the scope's clock.
   runTask({ host: leadership.scope, failed }, task, (outcome) =>
     done('error' in outcome ? { error: outcome.error.code } : { found: outcome.value }),
   )

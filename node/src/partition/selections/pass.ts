@@ -204,7 +204,7 @@ export class Pass {
     )
   }
 
-  /** Waits until the changes that the cursor writer has gathered are applied, and continues in that very moment. */
+  /** Waits until the changes that the cursor writer has gathered are applied, and continues before any later entry is. */
   *#committed(): Task {
     const isCommitted = yield* waitFor<boolean>((done) => this.#group.writer.afterCommit(done))
     if (!isCommitted) throw new QuorateError('QUORATE_UNKNOWN_OUTCOME')

@@ -42,7 +42,7 @@ const listedBytesMax = 64 * 1024
 export class Selections {
   readonly #led: LedPartition
   readonly #group: SelectedGroup
-  /** Runs the requests. It ends with the group's delivery. */
+  /** The scope in which the requests run. It is cancelled when the group's delivery ends. */
   readonly #scope: CancellableScope
   /** The commands in progress, by `Order.call`. */
   readonly #calls = new Map<string, Call>()

@@ -16,7 +16,7 @@ export function* successOf(start: (done: (error?: QuorateError) => void) => void
   if (error !== undefined) throw error
 }
 
-/** Returns the result of a task, or the QuorateError that it throws. Any other exception is a defect, and passes. */
+/** Returns the result of a task, or the QuorateError that it throws. Any other exception is a defect, and is rethrown. */
 export function* outcomeOf<Value>(task: Task<Value>): Task<CallResult<Value>> {
   try {
     return { value: yield* task }

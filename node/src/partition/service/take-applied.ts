@@ -1,4 +1,4 @@
-// Ends the wait of the items that a service keeps in log order until their entries are applied.
+// Drains a queue of items that wait for their log entries to be applied. Several of a leader's services keep such a queue.
 
 const none: readonly never[] = []
 

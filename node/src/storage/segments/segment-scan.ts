@@ -152,7 +152,7 @@ class SegmentScan {
     this.#appendTimeMs = appendTimeMs
   }
 
-  /** Begins a hole unless the scan is in one already, and returns the entry before that hole. */
+  /** Begins a hole unless the scan is already inside one, and returns the entry before that hole. */
   #openHole(): LogPoint {
     this.#hole ??= { before: this.#at, from: this.#position }
     this.#sinceRow = Number.POSITIVE_INFINITY

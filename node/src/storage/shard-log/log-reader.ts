@@ -211,7 +211,7 @@ export class LogReader {
       file.readers -= 1
       ended()
       if (damage !== undefined && damage.before.index + 1 >= log.cachedFrom) {
-        // That entry is in memory, and may not even be written yet. It must not become a hole, so stop before it.
+        // The damaged entry is in memory, and may not even be written yet. It must not become a hole, so stop before it.
         this.read(log, { index: first.index }, { ...limit, index: damage.before.index }, done)
         return
       }

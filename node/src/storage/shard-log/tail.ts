@@ -170,7 +170,7 @@ export class Tail {
     return this.#firstThat(({ appendTimeMs }) => appendTimeMs >= timeMs)
   }
 
-  /** A binary search. `holds` must also be true for all records after the first for which it is. */
+  /** Returns the index of the first record for which `holds` is true. It must be true for all later records too. */
   #firstThat(holds: (record: TailRecord) => boolean): number | undefined {
     let low = this.firstIndex
     let high = this.lastIndex + 1
