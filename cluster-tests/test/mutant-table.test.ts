@@ -1,5 +1,5 @@
-// Checks that the table of mutants fits the sources, and how a patch finds its place. full/mutant-patches.test.ts
-// changes the sources under each patch, and full/mutants.test.ts runs the mutants.
+// Checks that the table of mutants fits the sources, and how a patch finds its place. full/mutants.test.ts runs
+// the mutants, and long/simulations/mutant-patches.test.ts changes the sources under each patch.
 import { readdirSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { describe, expect, test } from 'vitest'

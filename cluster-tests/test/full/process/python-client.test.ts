@@ -1,8 +1,10 @@
 // Installs the wheel of the Python client outside the checkout, and runs its tests against a locked cluster with TLS.
+// The full tier uses the oldest supported Python, and the long tier the newest.
 import { join } from 'node:path'
 import { connect, type Topic, topic, withTombstones } from '@quorate/client'
 import { PlannedCluster, quorate, runCommand } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
+import { casesOfTier } from '../../../../scripts/testing/tier.ts'
 import { newestPythonCommand, pythonCommand, pythonPackage } from '../../../src/process/python.ts'
 import { needs } from '../../support/needs.ts'
 
@@ -44,10 +46,12 @@ const topics: Record<keyof typeof values, Topic<unknown>> = {
 }
 const codecs = ['json', 'text', 'bytes'] as const
 
-test.for([
+const pythons = [
   { version: 'oldest', python: pythonCommand },
   { version: 'newest', python: newestPythonCommand },
-])(
+]
+
+test.for(casesOfTier(pythons, ({ version }) => version === 'oldest'))(
   'the Python client passes its tests on the $version Python, and exchanges values with the Node.js client',
   {
     ...needs('python'),

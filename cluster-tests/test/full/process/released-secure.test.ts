@@ -22,9 +22,12 @@ import { needs } from '../../support/needs.ts'
 const ids = ['n1', 'n2', 'n3']
 const [partitions, everyMs] = [3, 200]
 
-const cases = casesOfTier(releases, isNewest)
-  .filter(({ level }) => level >= levelOf.users)
-  .flatMap((release) => ['direct connections', 'a fabric'].map((way) => ({ ...release, way })))
+const cases = casesOfTier(
+  releases
+    .filter(({ level }) => level >= levelOf.users)
+    .flatMap((release) => ['direct connections', 'a fabric'].map((way) => ({ ...release, way }))),
+  (each) => isNewest(each) && each.way === 'direct connections',
+)
 
 /** A folder with the files and processes of a secure cluster. */
 class Site {

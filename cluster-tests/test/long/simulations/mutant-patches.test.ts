@@ -3,10 +3,10 @@
 import { resolve } from 'node:path'
 import { API } from 'typescript/unstable/sync'
 import { afterAll, describe, expect, test } from 'vitest'
-import type { Mutant, Patch } from '../../src/mutants/mutant.ts'
-import { checkedOut, patchedFiles, repository } from '../../src/mutants/place.ts'
-import { mutants } from '../../src/mutants/table.ts'
-import { type Token, tokensOf } from '../../src/mutants/tokens.ts'
+import type { Mutant, Patch } from '../../../src/mutants/mutant.ts'
+import { checkedOut, patchedFiles, repository } from '../../../src/mutants/place.ts'
+import { mutants } from '../../../src/mutants/table.ts'
+import { type Token, tokensOf } from '../../../src/mutants/tokens.ts'
 
 const sources = new Map(checkedOut.paths().map((path) => [path, checkedOut.read(path)!]))
 
