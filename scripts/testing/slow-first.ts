@@ -10,7 +10,6 @@ const slowFiles: readonly string[] = [
   'raft/test/explore-sample.test.ts',
   'cluster-tests/test/held-model.test.ts',
 
-  'quorate/test/full/install.test.ts',
   'cluster-tests/test/full/mutants.test.ts',
   'cluster-tests/test/full/regressions.test.ts',
   'cluster-tests/test/full/determinism-processes.test.ts',

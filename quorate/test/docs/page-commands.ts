@@ -92,7 +92,7 @@ export const elsewhere: readonly Row[] = [
     pages: ['docs/guides/other-languages.md'],
     runBy: 'cluster-tests/test/full/process/nats-interop.test.ts',
   },
-  { lines: /^npm ci$|\/path\/to\/quorate/, runBy: 'quorate/test/full/install.test.ts' },
+  { lines: /^npm ci$|\/path\/to\/quorate/, runBy: 'quorate/test/long/simulations/install.test.ts' },
   { lines: /^npm install --global /, runBy: 'cluster-tests/test/long/process/installed.test.ts' },
   {
     lines: /^quorate user /,

@@ -1,6 +1,7 @@
 // The commands of the pages, run in an order in which somebody would need them. Each is taken from its
 // page by its first words. Options are added where a line would ask a question, take a fixed port or last
 // for minutes; of two equal options the last one counts.
+// The long tier runs the tools for testing and benchmarking, and the full tier all other commands.
 
 import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -8,6 +9,7 @@ import { connect, TerminalError, topic } from '@quorate/client'
 import { planOfSeed } from 'quorate/laboratory'
 import { afterAll, expect, test } from 'vitest'
 import { pageCommands, rowOf } from '../../../../quorate/test/docs/page-commands.ts'
+import { isLongTier } from '../../../../scripts/testing/tier.ts'
 import { Bench, type Started, until } from '../../process/command-line.ts'
 import { Lines } from '../../process/lines.ts'
 import { Terminal } from '../../process/terminal.ts'
@@ -120,110 +122,112 @@ async function backUp(terminal: Terminal, lines: Lines): Promise<void> {
   await run('quorate backup verify')
 }
 
-test('a cluster on several machines is formed, used, changed and checked as the pages say', async () => {
-  const isOwn = (line: string) => !isTool(line) && !isOfDev(line)
-  const { terminal, lines, run, startNode } = await reader('machines', isOwn)
-  const start = (host: string) =>
-    lines.take(`quorate server start --data /var/lib/quorate/n1 --listen ${host}`)
-  /** The pages show each line for n1 only. */
-  const on = (node: string, line: string) =>
-    line.replaceAll('n1', node).replaceAll('10.0.0.1', `10.0.0.${node.slice(1)}`)
-  const setUp = async (node: string) => {
-    await terminal.run(on(node, lines.take('quorate server format --plan plan.json --node n1')))
-    return startNode(on(node, start('10.')))
-  }
-  const canStop = (node: string) => terminal.run(on(node, lines.take('until quorate')))
-  // Granted only where the metadata wait for the node, which given-up.test.ts brings about.
-  const giveUp = async (node: string) => {
-    // Asked during an election it would be granted; a list of topics waits for the leader.
-    expect(await run('quorate topic ls')).toContain('"orders"')
-    const answer = await run(`quorate cluster give-up-node ${node}`, '--yes || [ $? = 2 ]')
-    expect(answer).toContain(`replace ${node} instead`)
-  }
+if (!isLongTier) {
+  test('a cluster on several machines is formed, used, changed and checked as the pages say', async () => {
+    const isOwn = (line: string) => !isTool(line) && !isOfDev(line)
+    const { terminal, lines, run, startNode } = await reader('machines', isOwn)
+    const start = (host: string) =>
+      lines.take(`quorate server start --data /var/lib/quorate/n1 --listen ${host}`)
+    /** The pages show each line for n1 only. */
+    const on = (node: string, line: string) =>
+      line.replaceAll('n1', node).replaceAll('10.0.0.1', `10.0.0.${node.slice(1)}`)
+    const setUp = async (node: string) => {
+      await terminal.run(on(node, lines.take('quorate server format --plan plan.json --node n1')))
+      return startNode(on(node, start('10.')))
+    }
+    const canStop = (node: string) => terminal.run(on(node, lines.take('until quorate')))
+    // Granted only where the metadata wait for the node, which given-up.test.ts brings about.
+    const giveUp = async (node: string) => {
+      // Asked during an election it would be granted; a list of topics waits for the leader.
+      expect(await run('quorate topic ls')).toContain('"orders"')
+      const answer = await run(`quorate cluster give-up-node ${node}`, '--yes || [ $? = 2 ]')
+      expect(answer).toContain(`replace ${node} instead`)
+    }
 
-  // This cluster is open. installed.test.ts and secure-cluster.test.ts run the line with `--secure`.
-  await terminal.run(lines.take('quorate server format --new-plan').replace(' --secure', ''))
-  const [n1, n2, n3] = await Promise.all([setUp('n1'), setUp('n2'), setUp('n3')])
-  await run('quorate topic create')
-  expect(await run("echo 'hello' | quorate produce")).toContain('"offset":0')
-  expect(await run('quorate topic describe')).toContain('COMMIT-INDEX')
-  expect(await run('npx quorate topic describe')).toContain('COMMIT-INDEX')
-  expect(await run('npx quorate cluster status')).toContain('n3')
-  await canStop('n2')
-  await run('quorate cluster can-stop n2')
+    // This cluster is open. installed.test.ts and secure-cluster.test.ts run the line with `--secure`.
+    await terminal.run(lines.take('quorate server format --new-plan').replace(' --secure', ''))
+    const [n1, n2, n3] = await Promise.all([setUp('n1'), setUp('n2'), setUp('n3')])
+    await run('quorate topic create')
+    expect(await run("echo 'hello' | quorate produce")).toContain('"offset":0')
+    expect(await run('quorate topic describe')).toContain('COMMIT-INDEX')
+    expect(await run('npx quorate topic describe')).toContain('COMMIT-INDEX')
+    expect(await run('npx quorate cluster status')).toContain('n3')
+    await canStop('n2')
+    await run('quorate cluster can-stop n2')
 
-  await run('quorate cluster add-node n4')
-  const n4 = await setUp('n4')
-  expect(await run('quorate cluster rebalance --dry-run')).toContain('n4')
-  await run('quorate cluster rebalance')
-  await run('quorate cluster move-partition')
-  await run('quorate cluster remove-node n4')
-  expect(await terminal.interrupt(n4)).toBe(0)
+    await run('quorate cluster add-node n4')
+    const n4 = await setUp('n4')
+    expect(await run('quorate cluster rebalance --dry-run')).toContain('n4')
+    await run('quorate cluster rebalance')
+    await run('quorate cluster move-partition')
+    await run('quorate cluster remove-node n4')
+    expect(await terminal.interrupt(n4)).toBe(0)
 
-  await canStop('n2')
-  expect(await terminal.interrupt(n2)).toBe(0)
-  await terminal.run('rm -r /var/lib/quorate/n2')
-  await giveUp('n2')
-  await rebuildPlan(terminal, lines)
-  await run('quorate cluster replace-node n2')
-  await setUp('n2')
-  await canStop('n3')
-  expect(await terminal.interrupt(n3)).toBe(0)
-  await giveUp('n3')
-  await run('quorate cluster replace-node n3')
-  await rebuildPlan(terminal, lines)
+    await canStop('n2')
+    expect(await terminal.interrupt(n2)).toBe(0)
+    await terminal.run('rm -r /var/lib/quorate/n2')
+    await giveUp('n2')
+    await rebuildPlan(terminal, lines)
+    await run('quorate cluster replace-node n2')
+    await setUp('n2')
+    await canStop('n3')
+    expect(await terminal.interrupt(n3)).toBe(0)
+    await giveUp('n3')
+    await run('quorate cluster replace-node n3')
+    await rebuildPlan(terminal, lines)
 
-  expect(await terminal.interrupt(n1)).toBe(0)
-  expect(await run('quorate storage verify')).toContain('clean')
-  await startNode(start('127.'))
-  expect(await run('quorate consume')).toContain('"value":"hello"')
-  expect(await run('quorate cluster status')).toContain('n2')
-  expect(await run('quorate cluster status -o')).toContain('"n2"')
-  await run('quorate topic alter')
-  await backUp(terminal, lines)
-  await manageGroups(terminal, lines)
-  await decideHalfMessages(terminal, lines)
-  await run('quorate topic rm')
-  expect(await run('quorate cert authority --plan plan.json')).toContain('ca.pem')
-  expect(await run('quorate cert issue --plan plan.json --data /var/lib/quorate/n1')).toContain(
-    'tls.pem',
-  )
-  expect([...lines.left]).toEqual([])
-})
-
-test('a cluster of dev is looked into, opened again and given a node as the pages say', async () => {
-  const { terminal, lines, run, startNode } = await reader('dev', isOfDev)
-  const data = join(terminal.folder, '.quorate')
-  const dev = async (line: string): Promise<Started> => {
-    const started = terminal.start(`${line} --port 0 --http-port 0`)
-    terminal.server = (await bench.devReady(started, data)).server
-    return started
-  }
-
-  const first = await dev(lines.take('quorate dev --nodes'))
-  const few = `-- --server ${terminal.server} --lines 1000 --topic orders`
-  expect(await run('npm start', few)).toContain('every line once and in order')
-  expect(await run('quorate dev isolate')).toContain('is isolated')
-  expect(await run('quorate dev freeze')).toContain('is frozen')
-  expect(await run('quorate dev status')).toContain('"state": "frozen"')
-  expect(await run('quorate dev heal')).toContain('no longer frozen or isolated')
-  expect(await run('quorate dev kill')).toContain('was killed')
-  expect(await run('quorate dev restart')).toContain('is ready')
-  expect(await terminal.interrupt(first)).toBe(0)
-  expect(await run('quorate storage dump')).toContain('"index":1')
-  expect(await run('quorate storage verify')).toContain('clean')
-
-  await terminal.run('rm -f .quorate/dev.json')
-  await dev(`${lines.take('npm run dev')} -- --data '${data}'`)
-  await run('npx quorate cluster add-node')
-  await run('npx quorate server format')
-  await startNode(lines.take('npx quorate server start'))
-  await until('n4 is up', async () => {
-    const { nodes } = JSON.parse(await terminal.run('quorate cluster status -o json 2>/dev/null'))
-    return nodes.some(({ node, up }: { node: string; up: boolean }) => node === 'n4' && up)
+    expect(await terminal.interrupt(n1)).toBe(0)
+    expect(await run('quorate storage verify')).toContain('clean')
+    await startNode(start('127.'))
+    expect(await run('quorate consume')).toContain('"value":"hello"')
+    expect(await run('quorate cluster status')).toContain('n2')
+    expect(await run('quorate cluster status -o')).toContain('"n2"')
+    await run('quorate topic alter')
+    await backUp(terminal, lines)
+    await manageGroups(terminal, lines)
+    await decideHalfMessages(terminal, lines)
+    await run('quorate topic rm')
+    expect(await run('quorate cert authority --plan plan.json')).toContain('ca.pem')
+    expect(await run('quorate cert issue --plan plan.json --data /var/lib/quorate/n1')).toContain(
+      'tls.pem',
+    )
+    expect([...lines.left]).toEqual([])
   })
-  expect([...lines.left]).toEqual([])
-})
+
+  test('a cluster of dev is looked into, opened again and given a node as the pages say', async () => {
+    const { terminal, lines, run, startNode } = await reader('dev', isOfDev)
+    const data = join(terminal.folder, '.quorate')
+    const dev = async (line: string): Promise<Started> => {
+      const started = terminal.start(`${line} --port 0 --http-port 0`)
+      terminal.server = (await bench.devReady(started, data)).server
+      return started
+    }
+
+    const first = await dev(lines.take('quorate dev --nodes'))
+    const few = `-- --server ${terminal.server} --lines 1000 --topic orders`
+    expect(await run('npm start', few)).toContain('every line once and in order')
+    expect(await run('quorate dev isolate')).toContain('is isolated')
+    expect(await run('quorate dev freeze')).toContain('is frozen')
+    expect(await run('quorate dev status')).toContain('"state": "frozen"')
+    expect(await run('quorate dev heal')).toContain('no longer frozen or isolated')
+    expect(await run('quorate dev kill')).toContain('was killed')
+    expect(await run('quorate dev restart')).toContain('is ready')
+    expect(await terminal.interrupt(first)).toBe(0)
+    expect(await run('quorate storage dump')).toContain('"index":1')
+    expect(await run('quorate storage verify')).toContain('clean')
+
+    await terminal.run('rm -f .quorate/dev.json')
+    await dev(`${lines.take('npm run dev')} -- --data '${data}'`)
+    await run('npx quorate cluster add-node')
+    await run('npx quorate server format')
+    await startNode(lines.take('npx quorate server start'))
+    await until('n4 is up', async () => {
+      const { nodes } = JSON.parse(await terminal.run('quorate cluster status -o json 2>/dev/null'))
+      return nodes.some(({ node, up }: { node: string; up: boolean }) => node === 'n4' && up)
+    })
+    expect([...lines.left]).toEqual([])
+  })
+}
 
 /** Of the plan with least to do among the first ones: plans.test.ts runs all kinds and sizes. */
 function lightestSeed(): number {
@@ -235,24 +239,26 @@ function lightestSeed(): number {
   return weighed.reduce((least, each) => (each.work < least.work ? each : least)).seed
 }
 
-test('simulations, checks and other tools run as the pages say', async () => {
-  const { terminal, lines, run } = await reader('tools', isTool)
-  const seed = lightestSeed()
-  const one = `--kind sim --first-seed ${seed} --seeds 1 --workers 1`
-  await run('quorate chaos sim', one)
-  await run('npm run chaos -- sim --seeds', one)
-  await run('npm run chaos -- sim --kind', one)
-  expect(await run('quorate chaos report')).toContain(': equal')
-  expect(await run('npm run chaos -- report')).toContain(': equal')
-  const replay = lines.take('quorate chaos replay').replace(/\d+/, String(seed))
-  await terminal.run(`${replay} --kind sim --history history.jsonl`)
-  const plan = join(repository, 'cluster-tests/mutants/ack-before-commit.json')
-  await terminal.run(`cp '${plan}' plan.json`)
-  expect(await run('npm run chaos -- replay')).toContain('elect')
-  await run('quorate chaos check')
-  const report = join(terminal.folder, 'limit')
-  expect(await run('npm run bench', `--seconds 0.05 --out '${report}'`)).toContain('MB/s')
-  expect(await run('source', '&& complete -p quorate')).toContain('-F')
-  await terminal.run(`cd '${repository}' && ${lines.take('npx tsc')}`)
-  expect([...lines.left]).toEqual([])
-})
+if (isLongTier) {
+  test('simulations, checks and other tools run as the pages say', async () => {
+    const { terminal, lines, run } = await reader('tools', isTool)
+    const seed = lightestSeed()
+    const one = `--kind sim --first-seed ${seed} --seeds 1 --workers 1`
+    await run('quorate chaos sim', one)
+    await run('npm run chaos -- sim --seeds', one)
+    await run('npm run chaos -- sim --kind', one)
+    expect(await run('quorate chaos report')).toContain(': equal')
+    expect(await run('npm run chaos -- report')).toContain(': equal')
+    const replay = lines.take('quorate chaos replay').replace(/\d+/, String(seed))
+    await terminal.run(`${replay} --kind sim --history history.jsonl`)
+    const plan = join(repository, 'cluster-tests/mutants/ack-before-commit.json')
+    await terminal.run(`cp '${plan}' plan.json`)
+    expect(await run('npm run chaos -- replay')).toContain('elect')
+    await run('quorate chaos check')
+    const report = join(terminal.folder, 'limit')
+    expect(await run('npm run bench', `--seconds 0.05 --out '${report}'`)).toContain('MB/s')
+    expect(await run('source', '&& complete -p quorate')).toContain('-F')
+    await terminal.run(`cd '${repository}' && ${lines.take('npx tsc')}`)
+    expect([...lines.left]).toEqual([])
+  })
+}

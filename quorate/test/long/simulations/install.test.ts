@@ -1,21 +1,19 @@
 // What somebody gets who installs quorate into a project of their own, with the lines of the manual: from
 // packages built in a clone, and from the clone's address. Both times one install gives the command and
 // the library, and the main job runs with them. Third-party libraries come from the npm registry.
-// The full tier installs from the address, and the long tier builds and installs the packages.
 // The file runs beside the simulations and not beside clusters, whose many processes would leave npm and the compiler
 // only a fraction of a core.
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { runCommand, temporaryFolder } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { Bench } from '../../../cli/test/process/command-line.ts'
-import { isLongTier } from '../../../scripts/testing/tier.ts'
+import { Bench } from '../../../../cli/test/process/command-line.ts'
 
 /** This only ends a step that hangs. How long npm takes depends on the disk and the network, and is not tested. */
 const stepMs = 400_000
 vi.setConfig({ testTimeout: stepMs, hookTimeout: stepMs })
 
-const repository = resolve(import.meta.dirname, '../../..')
+const repository = resolve(import.meta.dirname, '../../../..')
 const compiler = join(repository, 'node_modules/.bin/tsc')
 const environment = {
   PATH: `${dirname(process.execPath)}${delimiter}${process.env['PATH']}`,
@@ -122,43 +120,41 @@ beforeAll(async () => {
 // Deleting several node_modules folders can take over a minute on a busy disk.
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-if (isLongTier) {
-  describe('packages that are built in a clone', () => {
-    beforeAll(async () => {
-      await run(clone, 'npm', 'ci')
-      await run(folder, 'sh', '-c', makePackages!)
-    })
-
-    test('the package built here gives the command and the library, alone and in under 20 MB', async () => {
-      const own = await project('from-package', byPackage)
-      expect(sizeOf(join(own, 'node_modules'))).toBeLessThan(sizeBytesMax)
-      expect(readdirSync(join(own, 'node_modules/.bin'))).toContain('quorate')
-      await doMainJob(own)
-    })
-
-    test('a clone in which packages were made still gives its programs the library', async () => {
-      const imports = "import { topic } from 'quorate'; topic('a')"
-      await run(clone, 'node', '--input-type=module', '-e', imports)
-    })
-
-    test("the client's package is complete in itself", async () => {
-      const own = await project(
-        'client-only',
-        byPackage?.replace(/quorate-(?=[^/]*$)/, 'quorate-client-'),
-      )
-      expect(readdirSync(join(own, 'node_modules/@quorate'))).toEqual(['client'])
-      const words = [
-        '--input-type=module',
-        '-e',
-        "import { topic } from '@quorate/client'; topic('a')",
-      ]
-      await run(own, 'node', ...words)
-    })
+describe('packages that are built in a clone', () => {
+  beforeAll(async () => {
+    await run(clone, 'npm', 'ci')
+    await run(folder, 'sh', '-c', makePackages!)
   })
-} else {
-  test('the address of a clone gives the command and the library, without another copy of Node', async () => {
-    const own = await project('from-repository', byAddress)
+
+  test('the package built here gives the command and the library, alone and in under 20 MB', async () => {
+    const own = await project('from-package', byPackage)
     expect(sizeOf(join(own, 'node_modules'))).toBeLessThan(sizeBytesMax)
+    expect(readdirSync(join(own, 'node_modules/.bin'))).toContain('quorate')
     await doMainJob(own)
   })
-}
+
+  test('a clone in which packages were made still gives its programs the library', async () => {
+    const imports = "import { topic } from 'quorate'; topic('a')"
+    await run(clone, 'node', '--input-type=module', '-e', imports)
+  })
+
+  test("the client's package is complete in itself", async () => {
+    const own = await project(
+      'client-only',
+      byPackage?.replace(/quorate-(?=[^/]*$)/, 'quorate-client-'),
+    )
+    expect(readdirSync(join(own, 'node_modules/@quorate'))).toEqual(['client'])
+    const words = [
+      '--input-type=module',
+      '-e',
+      "import { topic } from '@quorate/client'; topic('a')",
+    ]
+    await run(own, 'node', ...words)
+  })
+})
+
+test('the address of a clone gives the command and the library, without another copy of Node', async () => {
+  const own = await project('from-repository', byAddress)
+  expect(sizeOf(join(own, 'node_modules'))).toBeLessThan(sizeBytesMax)
+  await doMainJob(own)
+})
