@@ -43,7 +43,7 @@ export class MembershipDriver {
 
   /** Performs the next step of the membership change. Returns true if `tick` must be called again. */
   tick(): boolean {
-    const { desired } = this.#dependencies
+    const { desired, nodes } = this.#dependencies
     const wanted = desired()
     if (wanted === undefined) return false
     if (this.#dependencies.probe.provoke('membership.step-later')) return true
@@ -56,6 +56,13 @@ export class MembershipDriver {
     ) {
       step = this.#nextStep(voters, learners, handOversMax)
     }
+    if (step.kind === 'propose') {
+      // A configuration entry names the node of each member, so learn the nodes from the desired placement.
+      for (const { replicaId, nodeId } of [...wanted.voters, ...wanted.learners])
+        nodes.learn(replicaId, nodeId)
+      const replicas = nodes.unknownIn(step.configuration)
+      if (replicas.length > 0) step = { kind: 'wait', reason: 'nodes-unknown', replicas }
+    }
     this.#tellWhy(step)
     switch (step.kind) {
       case 'done':
@@ -67,10 +74,6 @@ export class MembershipDriver {
         this.#dependencies.transfer(step.to)
         return true
       case 'propose':
-        // A configuration entry names the node of each member, so learn the nodes from the desired placement.
-        for (const { replicaId, nodeId } of [...wanted.voters, ...wanted.learners]) {
-          this.#dependencies.nodes.learn(replicaId, nodeId)
-        }
         this.#dependencies.host.proposeConfiguration(step.configuration)
         return true
       case 'wait':

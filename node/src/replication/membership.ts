@@ -44,6 +44,8 @@ export type WaitReason =
   | 'catching-up'
   /** Fewer than a quorum of the future voters are answering. */
   | 'too-few-alive'
+  /** The leader does not know the nodes of some members, because its own metadata has not caught up. */
+  | 'nodes-unknown'
 
 export type MembershipStep =
   | { readonly kind: 'propose'; readonly configuration: Configuration }
@@ -62,12 +64,11 @@ export const handOversMax = 3
 
 export function nextStep(shard: ShardState, target: ConfigurationTarget): MembershipStep {
   if (!shard.settled || shard.transferring) return wait('change-under-way', [])
+  const { outgoing, ...incoming } = shard.configuration
+  // A leader leaves a joint configuration as soon as it is committed, unless it cannot name every member's node then.
+  if (outgoing !== undefined) return { kind: 'propose', configuration: incoming }
   const next = nextConfiguration(shard.configuration, target)
-  if (next === undefined) {
-    return shard.configuration.outgoing === undefined
-      ? { kind: 'done' }
-      : wait('change-under-way', [])
-  }
+  if (next === undefined) return { kind: 'done' }
   // A change that affects only learners need not wait, because learners do not count towards a quorum.
   if (next.outgoing === undefined) return { kind: 'propose', configuration: next }
   const behind = next.voters.filter((id) => isNew(shard, id) && !keepsUp(shard, id))

@@ -566,9 +566,13 @@ export class RaftHost {
     return { type: 'propose', entries: [run.add(EntryType.termStart, emptyChunks)] }
   }
 
-  /** Drafts a configuration entry. Returns undefined if that is not allowed, for example on a former leader. */
+  /**
+   * Drafts a configuration entry. Returns undefined if that is not allowed, for example on a former leader, or if a
+   * member's node is not known yet. membership-driver.ts then tries again.
+   */
   #configurationEntry(configuration: Configuration): RaftInput<LogEntry> | undefined {
     if (configurationProblem(this.#raft, configuration) !== undefined) return undefined
+    if (this.#options.nodes.unknownIn(configuration).length > 0) return undefined
     const run = this.#draftAt(this.#logClock.nowMs())
     this.#owner.proposed(this.#members.draft(run, configuration))
     return { type: 'propose', entries: run.entries }

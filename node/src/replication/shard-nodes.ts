@@ -1,7 +1,7 @@
 // Maps each replica of one shard to its node, so that raft-host.ts can address messages. It learns from the
 // placement in the metadata, from the shard's configuration entries and from the senders of messages. A
 // replica id never moves to another node, so a mapping never becomes outdated.
-import type { ReplicaId } from '@quorate/raft'
+import type { Configuration, ReplicaId } from '@quorate/raft'
 import { decodeConfiguration } from '../storage/log/configuration-entry.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
 
@@ -30,6 +30,15 @@ export class ShardNodes {
   all(): ReplicaId[] {
     for (const { replicaId, nodeId } of this.#places()) this.learn(replicaId, nodeId)
     return [...this.#known.keys()]
+  }
+
+  /**
+   * Returns the members whose nodes are not known. A replica stores its configuration without them, so after a restart it
+   * may have such members until this node's metadata has caught up.
+   */
+  unknownIn({ voters, outgoing = [], learners = [] }: Configuration): ReplicaId[] {
+    const members = new Set([...voters, ...outgoing, ...learners])
+    return [...members].filter((replica) => this.nodeOf(replica) === undefined)
   }
 
   learn(replica: ReplicaId, node: string): void {

@@ -215,8 +215,12 @@ describe('one step', () => {
     const waits = { kind: 'wait', reason: 'change-under-way', replicas: [] }
     expect(nextStep(state({ settled: false }), wanted)).toEqual(waits)
     expect(nextStep(state({ transferring: true }), wanted)).toEqual(waits)
+  })
+
+  test('is to leave a joint configuration that the leader could not leave at its commit', () => {
     const joint = { voters: [1, 2, 4], outgoing: [1, 2, 3] }
-    expect(nextStep(state({ configuration: joint }), wanted)).toEqual(waits)
+    const leaves = { kind: 'propose', configuration: { voters: [1, 2, 4] } }
+    expect(nextStep(state({ configuration: joint }), wanted)).toEqual(leaves)
   })
 
   test('does not shrink a shard to those who are silent', () => {

@@ -4,6 +4,7 @@ import type { Configuration, LogPoint, RaftMessage } from '@quorate/raft'
 import { describe, expect, test } from 'vitest'
 import { sizeLevel } from '../../src/limits/level.ts'
 import { EntryRun } from '../../src/replication/entry-run.ts'
+import { MembershipDriver } from '../../src/replication/membership-driver.ts'
 import { deferredBytesMax, RaftHost } from '../../src/replication/raft-host.ts'
 import {
   type HostCompletion,
@@ -496,7 +497,7 @@ describe('a configuration of the shard', () => {
     const rig = new Rig(alone)
     rig.lead()
     const widened = { voters: [1], learners: [4] }
-    expect(() => rig.host.proposeConfiguration(widened)).toThrow('replica 4 is not known')
+    expect(rig.host.proposeConfiguration(widened)).toBe(false)
     rig.nodes.learn(4, 'n4')
     expect(rig.host.proposeConfiguration(widened)).toBe(true)
     expect(rig.steps).toContain('proposed 2')
@@ -534,6 +535,31 @@ describe('a configuration of the shard', () => {
     })
     expect(rig.steps).toContain('proposed 4')
     expect(rig.fake.log.entryAt(4)!.configuration).toEqual({ voters: [1, 4] })
+  })
+
+  test('that is joint after a restart is left once the node of each member is known', () => {
+    const configuration = { voters: [1], outgoing: [1], learners: [4] }
+    const rig = new Rig({ replicaId: 1, configuration })
+    rig.lead()
+    const driver = new MembershipDriver({
+      host: rig.host,
+      nodes: rig.nodes,
+      clock: { monotonicMs: () => rig.nowMs, wallMs: () => rig.wallMs },
+      probe: noProbe,
+      silenceMs: 600,
+      // This node's metadata does not have the learner yet.
+      desired: () => ({ voters: [{ replicaId: 1, nodeId: 'n1' }], learners: [], removing: [] }),
+      transfer: () => {},
+      changed: () => {},
+      event: (name, { reason, replicas }) => rig.steps.push(`${name} ${reason} ${replicas}`),
+    })
+    expect(driver.tick()).toBe(true)
+    expect(rig.steps).toContain('membership.waiting nodes-unknown 4')
+    expect(rig.host.inspect().configuration).toEqual(configuration)
+    rig.nodes.learn(4, 'n4')
+    driver.tick()
+    rig.settle()
+    expect(rig.host.inspect().configuration).toEqual({ voters: [1], learners: [4] })
   })
 
   test('that a leader sends says where its members live', () => {
