@@ -120,6 +120,7 @@ jobs:
       - run: .ci/install site
       - run: .ci/install frameworks
       - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/install python
       - run: sudo env "PATH=$PATH" .ci/install containers
       # The tests create cgroups and network namespaces, which needs root. They build the image from npm's cache.
       - name: Run the long tier as root
