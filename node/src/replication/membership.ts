@@ -65,7 +65,7 @@ export const handOversMax = 3
 export function nextStep(shard: ShardState, target: ConfigurationTarget): MembershipStep {
   if (!shard.settled || shard.transferring) return wait('change-under-way', [])
   const { outgoing, ...incoming } = shard.configuration
-  // A leader leaves a joint configuration as soon as it is committed, unless it cannot name every member's node then.
+  // A leader normally leaves a joint configuration at its commit. This is the retry for when a member's node was unknown.
   if (outgoing !== undefined) return { kind: 'propose', configuration: incoming }
   const next = nextConfiguration(shard.configuration, target)
   if (next === undefined) return { kind: 'done' }

@@ -2,7 +2,7 @@
 // placement in the metadata, from the shard's configuration entries and from the senders of messages. A
 // replica id never moves to another node, so a mapping never becomes outdated.
 import type { Configuration, ReplicaId } from '@quorate/raft'
-import { decodeConfiguration } from '../storage/log/configuration-entry.ts'
+import { decodeConfiguration, membersWithoutNode } from '../storage/log/configuration-entry.ts'
 import type { LogEntry } from '../storage/log/log-entry.ts'
 
 export interface ReplicaLocation {
@@ -33,12 +33,11 @@ export class ShardNodes {
   }
 
   /**
-   * Returns the members whose nodes are not known. A replica stores its configuration without them, so after a restart it
-   * may have such members until this node's metadata has caught up.
+   * Returns the members whose nodes are not known. A replica's hard state has only the members' ids, so after a restart
+   * it may have such members until this node's metadata has caught up.
    */
-  unknownIn({ voters, outgoing = [], learners = [] }: Configuration): ReplicaId[] {
-    const members = new Set([...voters, ...outgoing, ...learners])
-    return [...members].filter((replica) => this.nodeOf(replica) === undefined)
+  unknownIn(configuration: Configuration): ReplicaId[] {
+    return membersWithoutNode(configuration, (replica) => this.nodeOf(replica))
   }
 
   learn(replica: ReplicaId, node: string): void {

@@ -6,7 +6,7 @@ import type { Configuration, SnapshotPoint } from '@quorate/raft'
 import { required } from '../observe/invariants.ts'
 import { readThrough } from '../storage/checkpoints/checkpoint-file.ts'
 import { sameChain } from '../storage/log/chain.ts'
-import type { NodeOf } from '../storage/log/configuration-entry.ts'
+import { membersWithoutNode, type NodeOf } from '../storage/log/configuration-entry.ts'
 import type { ShardKey } from '../storage/log/log-entry.ts'
 import type { CheckpointSlice, LogMark, ShardLog, Storage } from '../storage/storage.ts'
 import { encodeSnapshotHeader, snapshotCrcs } from './shard-snapshot.ts'
@@ -118,7 +118,8 @@ export class SnapshotSource {
         const configuration = committed()
         // A leader that joined the shard recently may not have learned the voters and their nodes from its log yet. A
         // snapshot without that information would be useless.
-        if (configuration.voters.length === 0 || !areKnown(configuration, nodeOf)) return
+        if (configuration.voters.length === 0) return
+        if (membersWithoutNode(configuration, nodeOf).length > 0) return
         const header = encodeSnapshotHeader({ mark, configuration }, crcs, nodeOf)
         const slice = required(first, 'a checkpoint that was read has a first slice')
         this.#held = { point: { index, term, chain, configuration }, header, slice }
@@ -126,11 +127,4 @@ export class SnapshotSource {
       },
     )
   }
-}
-
-function areKnown(
-  { voters, outgoing = [], learners = [] }: Configuration,
-  nodeOf: NodeOf,
-): boolean {
-  return [...voters, ...outgoing, ...learners].every((id) => nodeOf(id) !== undefined)
 }

@@ -26,6 +26,15 @@ const payloadSchema = s.strict({
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 
+/** Returns the members of a configuration whose nodes are not known. */
+export function membersWithoutNode(
+  { voters, outgoing = [], learners = [] }: Configuration,
+  nodeOf: NodeOf,
+): ReplicaId[] {
+  const members = new Set([...voters, ...outgoing, ...learners])
+  return [...members].filter((replica) => nodeOf(replica) === undefined)
+}
+
 /**
  * Encodes the payload of a configuration entry. Throws a plain Error if a replica's node is
  * unknown, because peers could then not reach that replica.
