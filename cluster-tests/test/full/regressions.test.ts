@@ -10,7 +10,7 @@ const folder = resolve(import.meta.dirname, '../../regressions', isLongTier ? 's
 const names = readdirSync(folder).filter((name) => name.endsWith('.json'))
 
 /** The longest plan needs about 50 seconds on a slow machine. The plans check their own bounds in simulated time. */
-const timeout = 200_000
+const timeout = isLongTier ? 200_000 : 120_000
 
 test.each(names)('the plan %s, which once failed, holds', { timeout }, (name) => {
   const plan = parsePlan(JSON.parse(readFileSync(resolve(folder, name), 'utf8')))
