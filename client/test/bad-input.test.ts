@@ -56,6 +56,7 @@ const alterable = {
   cleanupPolicy: 'null',
   deleteRetention: durations,
   minCompactionLag: durations,
+  maxMessageBytes: 'number null',
   replicas: wholes,
   // All numbers of the table are below the ranges of these options.
   retention: 'null',

@@ -89,7 +89,12 @@ export {
 } from './codecs/plain-types.ts'
 export { type DelayedName, delayedId, parseDelayedId } from './common/delayed-id.ts'
 export { groupBy } from './common/group-by.ts'
-export { maxFrameBytes, maxKafkaBatchBytes, maxStoredBatchBytes } from './common/limits.ts'
+export {
+  maxFrameBytes,
+  maxKafkaBatchBytes,
+  maxLargeBatchBytes,
+  maxStoredBatchBytes,
+} from './common/limits.ts'
 export { furtherAheadMs, furthestDeadlineMs } from './common/transaction-id.ts'
 export {
   compress,

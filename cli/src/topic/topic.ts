@@ -187,8 +187,8 @@ function summaryRow(format: OutputFormat, topic: TopicSummary): OutputRow {
  * select columns by position.
  */
 const optionsBeforeSize = 3
-/** The options that tune compaction appear only in JSON, because the table is wide and few topics use them. */
-const optionsWithoutColumn = ['deleteRetentionMs', 'minCompactionLagMs']
+/** These options appear only in JSON, because the table is wide and few topics use them. */
+const optionsWithoutColumn = ['deleteRetentionMs', 'minCompactionLagMs', 'maxMessageBytes']
 
 function lastColumns(format: OutputFormat, topic: TopicSummary): OutputRow {
   if (format !== 'table') return {}

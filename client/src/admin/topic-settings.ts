@@ -78,6 +78,11 @@ export interface TopicSettings {
   readonly deleteRetention?: Duration
   /** How old a record must be before compaction may remove it. Default: 0. */
   readonly minCompactionLag?: Duration
+  /**
+   * The size of the largest batch that the topic accepts, up to `'17MiB'`. Raise it to send records of more than
+   * 960 KiB. A record takes about 100 bytes more than its key, value and headers. Default: 1,048,588 bytes.
+   */
+  readonly maxMessageBytes?: number
 }
 
 export const alterable = {

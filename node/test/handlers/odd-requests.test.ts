@@ -105,6 +105,7 @@ const alter: Table['alter'] = {
   cleanupPolicy: [['keep', 'cleanupPolicy must be "delete", "compact" or "compact,delete"']],
   deleteRetentionMs: number('deleteRetentionMs'),
   minCompactionLagMs: number('minCompactionLagMs'),
+  maxMessageBytes: number('maxMessageBytes'),
 }
 
 const each = (words: string, ...values: unknown[]): Row[] => values.map((value) => [value, words])

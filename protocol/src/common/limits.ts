@@ -23,6 +23,12 @@ export const maxLetterBatchBytes: number = maxBatchBytes + letterHeadersBytes
 /** The maximum size of a batch from a Kafka producer. It is the default of Kafka's `message.max.bytes`. */
 export const maxKafkaBatchBytes: number = 1_048_588
 
+/**
+ * The highest value of the topic option `maxMessageBytes`. It leaves room for the key and the headers of a record whose
+ * value has 16 MiB.
+ */
+export const maxLargeBatchBytes: number = 17 * 1024 * 1024
+
 /** The maximum size of any stored batch. Only the dead letter of a Kafka producer's record can be this large. */
 export const maxStoredBatchBytes: number = maxKafkaBatchBytes + letterHeadersBytes
 

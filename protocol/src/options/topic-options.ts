@@ -1,12 +1,14 @@
 // The table of topic options. The client, the command line, the request handlers, the metadata and the
 // reference docs are all driven by it. `partitions` and `replicas` are not options in this sense: they
 // describe where a topic is placed, and each has rules of its own.
+import { maxKafkaBatchBytes, maxLargeBatchBytes } from '../common/limits.ts'
 import {
   backlogLevel,
   firstLevel,
   groupsLevel,
   heldLevel,
   kafkaLevel,
+  sizeLevel,
 } from '../operations/feature-levels.ts'
 import { anyOf, count, type Fields, integer, type JsonSchema, oneOf } from '../schema/schema.ts'
 import { type Intake, importances } from './intake.ts'
@@ -35,6 +37,8 @@ export interface TopicOptionValues extends Intake {
   readonly deleteRetentionMs?: number
   /** How old a record must be before compaction may remove it. */
   readonly minCompactionLagMs?: number
+  /** The size of the largest batch that the topic accepts. A large record is a batch of its own. */
+  readonly maxMessageBytes?: number
 }
 
 /** The options in a topic's summary. The options of feature level 1 are always present. */
@@ -225,6 +229,16 @@ export const topicOptions = {
     default: 0,
     level: kafkaLevel,
     description: 'age below which compaction keeps every record',
+  },
+  maxMessageBytes: {
+    clientName: 'maxMessageBytes',
+    flag: '--max-message-bytes',
+    kind: 'size',
+    min: 1,
+    max: maxLargeBatchBytes,
+    default: maxKafkaBatchBytes,
+    level: sizeLevel,
+    description: 'size of the largest record or batch that the topic accepts, up to 17MiB',
   },
 } as const satisfies {
   readonly [Name in TopicOptionName]: (NumberOption | ChoiceOption) & {
