@@ -4,7 +4,8 @@ import { partitionErrors } from './common-fields.ts'
 import { array, bool, int16, int32, int64, string, struct, structs } from './fields.ts'
 
 const transactionalProducer = { transactionalId: string, producerId: int64, producerEpoch: int16 }
-X = {
+
+export const transactionMessages = {
   InitProducerId: {
     key: 22,
     versions: { min: 0, max: 4, flexible: 2 },
