@@ -113,6 +113,7 @@ jobs:
       - run: npm ci
       - run: sudo .ci/install packages
       - run: .ci/install kafka
+      - run: .ci/install applications
       - run: .ci/install nats
       - run: .ci/install runtimes
       - run: .ci/install generators
