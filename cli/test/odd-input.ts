@@ -243,6 +243,10 @@ const intake: Readonly<Record<string, readonly Row[]>> = {
     ['soon', 'a duration'],
     ['0ms', accepted],
   ],
+  '--max-message-bytes': [
+    ['big', 'a size'],
+    ['16MiB', accepted],
+  ],
   '--min-compaction-lag': [
     ['soon', 'a duration'],
     ['1h', accepted],

@@ -56,7 +56,7 @@ const alterable = {
   cleanupPolicy: 'null',
   deleteRetention: durations,
   minCompactionLag: durations,
-  maxMessageBytes: 'number null',
+  maxMessageBytes: wholes,
   replicas: wholes,
   // All numbers of the table are below the ranges of these options.
   retention: 'null',

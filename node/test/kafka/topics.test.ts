@@ -82,6 +82,7 @@ test('options are clamped to their ranges, and ignored options are described wit
     'retention.bytes': '1',
     'segment.bytes': '52428800',
     'segment.ms': '1',
+    'max.message.bytes': '2147483647',
     'cleanup.policy': 'delete, compact',
     'min.insync.replicas': '1',
     'message.timestamp.type': 'CreateTime',
@@ -92,6 +93,7 @@ test('options are clamped to their ranges, and ignored options are described wit
     'retention.bytes': '65536',
     'segment.bytes': '65536',
     'segment.ms': '250',
+    'max.message.bytes': '17825792',
     'cleanup.policy': 'compact,delete',
   })
   expect(

@@ -3,7 +3,6 @@
 // fixed value for such an option, whatever was set.
 
 import {
-  maxKafkaBatchBytes,
   type TopicOption,
   type TopicOptionValues,
   topicOption,
@@ -55,6 +54,7 @@ const table: ReadonlyMap<string, ConfigRow> = new Map(
   Object.entries<ConfigRow>({
     'cleanup.policy': mapped('list', 'cleanupPolicy'),
     'delete.retention.ms': mapped('long', 'deleteRetentionMs'),
+    'max.message.bytes': mapped('int', 'maxMessageBytes'),
     'min.compaction.lag.ms': mapped('long', 'minCompactionLagMs'),
     'retention.bytes': mapped('long', 'retentionBytes'),
     'retention.ms': mapped('long', 'retentionMs'),
@@ -75,7 +75,6 @@ const table: ReadonlyMap<string, ConfigRow> = new Map(
     'local.retention.bytes': fixed('long', -2),
     'local.retention.ms': fixed('long', -2),
     'max.compaction.lag.ms': fixed('long', longMax),
-    'max.message.bytes': fixed('int', maxKafkaBatchBytes),
     'message.downconversion.enable': fixed('boolean', false),
     'message.format.version': fixed('string', '3.0-IV1'),
     'message.timestamp.after.max.ms': fixed('long', longMax),
@@ -178,17 +177,21 @@ function defaultOf(options: TopicOptionValues, name: OptionName): string | numbe
   return name === 'unsettled' ? topicOption(options, name) : topicOptions[name].default
 }
 
-/** Translates changes of Kafka options into quorate's options. Throws a KafkaArgumentError if a change is refused. */
+/**
+ * Translates changes of Kafka options into quorate's options. An option above the cluster's feature level is ignored.
+ * Throws a KafkaArgumentError if a change is refused.
+ */
 export function changedOptions(
   before: TopicOptionValues,
   changes: readonly KafkaConfigChange[],
+  level: number,
 ): TopicOptionValues {
   /** The new value of each option that is changed, or undefined for its default. */
   const values = new Map<OptionName, string | number | undefined>()
   for (const change of changes) {
     const row = table.get(change.name)
     if (change.configOperation !== configOperations.delete) check(change, row)
-    if (row !== undefined && 'option' in row)
+    if (row !== undefined && 'option' in row && row.option.level <= level)
       values.set(row.option.name, valueAfter(change, row.option, before))
   }
   let options: TopicOptionValues = {}

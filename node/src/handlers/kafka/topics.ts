@@ -147,7 +147,8 @@ function* handleCreate(
       `${name}; names that begin with "__dlq." are reserved for dead-letter queues`,
     )
   const shape = shapeOf(context, body)
-  const config = topicConfig({ ...kafkaDefaults, ...changedOptions({}, body.configs) })
+  const { level } = context.metadata().state
+  const config = topicConfig({ ...kafkaDefaults, ...changedOptions({}, body.configs, level) })
   const described = {
     numPartitions: shape.partitions,
     replicationFactor: shape.replicas,
@@ -288,7 +289,7 @@ function* handleAlter(
 ): Task {
   const { changes, dryRun } = request.body
   const { name, config: before } = yield* existingTopic(context, request, 'manage')
-  const config = changedOptions(before, changes)
+  const config = changedOptions(before, changes, context.metadata().state.level)
   const after = alteredConfig(before, config)
   // Write nothing to the metadata log if no option changes. MirrorMaker resends every topic's options periodically.
   const isSame = topicOptionList.every(
