@@ -132,11 +132,11 @@ describe('a refusal', () => {
       { apiKey: 0, minVersion: 0, maxVersion: 9 },
       { apiKey: 1, minVersion: 4, maxVersion: 13 },
     ])
-    expect(apiKeys.map(({ apiKey }) => apiKey)).not.toContain(68)
+    expect(apiKeys.map(({ apiKey }) => apiKey)).not.toContain(76)
   })
 
   test.each([
-    ['unsupported', 'ConsumerGroupHeartbeat is not', headerOnly(68, 0)],
+    ['unsupported', 'ShareGroupHeartbeat is not', headerOnly(76, 0)],
     ['unsupported', 'the key 200', headerOnly(200, 0)],
     ['unsupported', 'Produce version 2 is not supported, only versions 3 to 9', headerOnly(0, 2)],
     ['protocol-error', 'Produce version 9', headerOnly(0, 9)],
@@ -159,7 +159,7 @@ describe('a refusal', () => {
   test('is logged 20 times a minute for each reason', () => {
     const rig = new DoorRig()
     for (const _ of range(50)) rig.connect().send(lengthOf(0))
-    rig.connect().send(headerOnly(68, 0))
+    rig.connect().send(headerOnly(76, 0))
     expect(rig.closings).toHaveLength(21)
   })
 })

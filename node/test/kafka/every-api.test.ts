@@ -204,6 +204,19 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
   SyncGroup: [asMember((by) => by.request('SyncGroup', { ...stranger, assignments: [] }))],
   Heartbeat: [asMember((by) => by.request('Heartbeat', stranger))],
   LeaveGroup: [asMember((by) => by.request('LeaveGroup', { groupId, members: [stranger] }))],
+  ConsumerGroupHeartbeat: [
+    {
+      ...asMember((by) => by.request('ConsumerGroupHeartbeat', { ...stranger, memberEpoch: 1 })),
+      allowed: 'UNSUPPORTED_VERSION',
+    },
+  ],
+  ConsumerGroupDescribe: [
+    {
+      needs: ['describe-group readers'],
+      run: (by) => by.request('ConsumerGroupDescribe', { groupIds: [groupId] }),
+      allowed: 'GROUP_ID_NOT_FOUND',
+    },
+  ],
   OffsetCommit: [
     {
       needs: ['group readers', 'consume orders'],

@@ -24,8 +24,6 @@ export const unservedApis: Readonly<Record<number, string>> = {
   61: 'DescribeProducers',
   65: 'DescribeTransactions',
   66: 'ListTransactions',
-  68: 'ConsumerGroupHeartbeat',
-  69: 'ConsumerGroupDescribe',
   71: 'GetTelemetrySubscriptions',
   75: 'DescribeTopicPartitions',
   76: 'ShareGroupHeartbeat',

@@ -2,6 +2,7 @@
 // and the SASL requests.
 
 import { handlerModule } from '../common/context.ts'
+import { consumerGroupAdapters } from './consumer-groups.ts'
 import { deletedTopicsMethod } from './current-topics.ts'
 import { fetchAdapters } from './fetch.ts'
 import { groupAdminMethods } from './group-admin.ts'
@@ -24,6 +25,7 @@ export const adapters: KafkaAdapters = {
   ...metadataAdapters,
   ...topicAdapters,
   ...groupAdapters,
+  ...consumerGroupAdapters,
   ...groupOffsetAdapters,
   ...transactionAdapters,
 }

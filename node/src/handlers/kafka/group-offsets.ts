@@ -174,7 +174,9 @@ function* register(context: Context, group: string, partitions: readonly Partiti
 type Wanted = Map<string, Set<number>> | undefined
 
 /** Merges repeated groups and partitions, so that a small request cannot cause a huge response. */
-function wantedByGroup(groups: KafkaRequest<'OffsetFetch'>['groups']): Map<string, Wanted> {
+function wantedByGroup(
+  groups: readonly Pick<KafkaRequest<'OffsetFetch'>, 'groupId' | 'topics'>[],
+): Map<string, Wanted> {
   const byGroup = new Map<string, Wanted>()
   for (const { groupId, topics } of groups) {
     if (topics === null) byGroup.set(groupId, undefined)

@@ -1,7 +1,19 @@
 // The rows of the schema table (messages.ts) for the messages that consumer groups and their offsets use.
 
 import { partitionErrors, unknownOperations } from './common-fields.ts'
-import { array, bool, bytes, int8, int16, int32, int64, string, struct, structs } from './fields.ts'
+import {
+  array,
+  bool,
+  bytes,
+  int8,
+  int16,
+  int32,
+  int64,
+  string,
+  struct,
+  structs,
+  uuid,
+} from './fields.ts'
 
 const askedOffsets = structs({ name: string, partitionIndexes: array(int32) }).orNull()
 const committedOffsets = structs({
@@ -15,12 +27,18 @@ const committedOffsets = structs({
   }),
 })
 
+const ownedPartitions = structs({ topicId: uuid, partitions: array(int32) })
+const describedAssignment = struct({
+  topicPartitions: structs({ topicId: uuid, topicName: string, partitions: array(int32) }),
+})
+
 export const groupMessages = {
   OffsetCommit: {
     key: 8,
-    versions: { min: 2, max: 8, flexible: 8 },
+    versions: { min: 2, max: 9, flexible: 8 },
     request: struct({
       groupId: string,
+      // A member of the consumer protocol sends its member epoch here.
       generationId: int32.or(-1),
       memberId: string,
       groupInstanceId: string.orNull().since(7),
@@ -39,11 +57,16 @@ export const groupMessages = {
   },
   OffsetFetch: {
     key: 9,
-    versions: { min: 1, max: 8, flexible: 6 },
+    versions: { min: 1, max: 9, flexible: 6 },
     request: struct({
       groupId: string.until(7),
       topics: askedOffsets.until(7),
-      groups: structs({ groupId: string, topics: askedOffsets }).since(8),
+      groups: structs({
+        groupId: string,
+        memberId: string.orNull().since(9),
+        memberEpoch: int32.or(-1).since(9),
+        topics: askedOffsets,
+      }).since(8),
       requireStable: bool.since(7),
     }),
     response: struct({
@@ -216,5 +239,62 @@ export const groupMessages = {
       topics: structs({ name: string, partitions: structs({ partitionIndex: int32 }) }),
     }),
     response: struct({ errorCode: int16, throttleTimeMs: int32.or(0), topics: partitionErrors }),
+  },
+  ConsumerGroupHeartbeat: {
+    key: 68,
+    versions: { min: 0, max: 1, flexible: 0 },
+    // A field that is null or -1 has not changed since the member's previous heartbeat.
+    request: struct({
+      groupId: string,
+      memberId: string,
+      memberEpoch: int32,
+      instanceId: string.orNull(),
+      rackId: string.orNull(),
+      rebalanceTimeoutMs: int32.or(-1),
+      subscribedTopicNames: array(string).orNull(),
+      subscribedTopicRegex: string.orNull().since(1),
+      serverAssignor: string.orNull(),
+      topicPartitions: ownedPartitions.orNull(),
+    }),
+    response: struct({
+      throttleTimeMs: int32.or(0),
+      errorCode: int16,
+      errorMessage: string.orNull(),
+      memberId: string.orNull(),
+      memberEpoch: int32.or(0),
+      heartbeatIntervalMs: int32.or(0),
+      assignment: struct({ topicPartitions: ownedPartitions }).orNull(),
+    }),
+  },
+  ConsumerGroupDescribe: {
+    key: 69,
+    versions: { min: 0, max: 1, flexible: 0 },
+    request: struct({ groupIds: array(string), includeAuthorizedOperations: bool.or(false) }),
+    response: struct({
+      throttleTimeMs: int32.or(0),
+      groups: structs({
+        errorCode: int16,
+        errorMessage: string.orNull(),
+        groupId: string,
+        groupState: string.or(''),
+        groupEpoch: int32.or(0),
+        assignmentEpoch: int32.or(0),
+        assignorName: string.or(''),
+        members: structs({
+          memberId: string,
+          instanceId: string.orNull(),
+          rackId: string.orNull(),
+          memberEpoch: int32,
+          clientId: string,
+          clientHost: string,
+          subscribedTopicNames: array(string),
+          subscribedTopicRegex: string.orNull(),
+          assignment: describedAssignment,
+          targetAssignment: describedAssignment,
+          memberType: int8.or(-1).since(1),
+        }),
+        authorizedOperations: unknownOperations,
+      }),
+    }),
   },
 }

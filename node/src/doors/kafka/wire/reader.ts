@@ -96,6 +96,7 @@ class MessageReader {
       case 'uuid':
         return FieldReader.of(this.take(16)).hex128()
       case 'struct': {
+        if (layout.isNullable && this.integer(1) < 0) return null
         const fields: Record<string, unknown> = {}
         for (const member of layout.members) fields[member.name] = this.value(member)
         this.skipTags()

@@ -66,17 +66,14 @@ class MessageWriter {
   value(layout: WireLayout, value: unknown = layout.fallback): void {
     if (this.#version < layout.firstVersion || this.#version > layout.lastVersion) return
     const { fields } = this
-    if (value === null) this.#length(layout, -1)
+    if (layout.kind === 'struct') this.#struct(layout, value)
+    else if (value === null) this.#length(layout, -1)
     else if (layout.kind === 'bool' || layout.kind === 'int8') fields.uint8(Number(value) & 0xff)
     else if (layout.kind === 'int16') fields.uint16((value as number) & 0xffff)
     else if (layout.kind === 'int32') fields.uint32((value as number) >>> 0)
     else if (layout.kind === 'int64') fields.int64(value as number)
     else if (layout.kind === 'uuid') fields.hex128(value as string)
-    else if (layout.kind === 'struct') {
-      for (const member of layout.members)
-        this.value(member, (value as Record<string, unknown>)[member.name])
-      this.noTags()
-    } else if (layout.kind === 'array') {
+    else if (layout.kind === 'array') {
       const items = value as readonly unknown[]
       this.#length(layout, items.length)
       for (const item of items) this.value(layout.item, item)
@@ -95,7 +92,7 @@ class MessageWriter {
 
   *valueInSteps(layout: WireLayout, value: unknown): Steps {
     if (this.#version < layout.firstVersion || this.#version > layout.lastVersion) return
-    if (layout.kind === 'struct') {
+    if (layout.kind === 'struct' && !layout.isNullable) {
       for (const member of layout.members)
         yield* this.valueInSteps(member, (value as Record<string, unknown>)[member.name])
       this.noTags()
@@ -127,6 +124,15 @@ class MessageWriter {
     if (from < fields.byteLength) pieces.push(fields.subarray(from))
     new DataView(fields.buffer, fields.byteOffset).setInt32(0, byteLength - 4)
     return { pieces, byteLength }
+  }
+
+  /** Writes a struct. One that may be null begins with a byte that says whether it is present. */
+  #struct({ isNullable, members }: WireLayout & { readonly kind: 'struct' }, value: unknown): void {
+    if (isNullable) this.fields.uint8(value === null ? 0xff : 1)
+    if (value === null) return
+    for (const member of members)
+      this.value(member, (value as Record<string, unknown>)[member.name])
+    this.noTags()
   }
 
   /** Writes the length of a string, an array or bytes. -1 stands for null. */
