@@ -1,58 +1,9 @@
-// Runs one random fault plan of every kind, each with a network partition. `runPlan` checks order, no
-// loss and exactly-once results, and reports what broke them. full/plans/plans.test.ts runs many more.
-import { type FaultName, type PlanKind, planKinds, planOfSeed, runPlan } from 'quorate/laboratory'
-import { expect, test } from 'vitest'
+// Runs one random fault plan of each of the cheapest kinds. long/simulations/plan-sample.test.ts runs the other kinds.
+import { test } from 'vitest'
+import { expectSampleToPass, quickKinds } from './support/plan-sample.ts'
 
-/**
- * The full tier starts at seed 1 and does not get this far, so the two tiers run different plans. These seeds draw
- * light workloads, and partitions that take effect.
- */
-const firstSeeds: Readonly<Partial<Record<PlanKind, number>>> = {
-  'sim-shaped': 1005,
-  'sim-groups': 1019,
-  'sim-held': 1013,
-  'sim-combined': 1005,
-  'sim-fabric': 1014,
-  'sim-timers': 1020,
-  'sim-backup': 1060,
-  'sim-mistakes': 1068,
-  'sim-kafka': 1000,
-}
-const usualFirstSeed = 1009
-const seedsTried = 200
-
-const partitions: readonly FaultName[] = ['isolate', 'isolate-peers', 'split', 'cut', 'ring']
-
-function firstSeedWithPartition(kind: PlanKind): number {
-  const firstSeed = firstSeeds[kind] ?? usualFirstSeed
-  for (let seed = firstSeed; seed < firstSeed + seedsTried; seed += 1) {
-    const { steps } = planOfSeed(seed, kind)
-    if (steps.some(({ fault }) => partitions.includes(fault))) return seed
-  }
-  throw new Error(`None of ${seedsTried} plans of the kind ${kind} has a network partition.`)
-}
-
-test.each(planKinds)(
+test.each(quickKinds)(
   'a cluster keeps its guarantees under a plan of the kind %s with a network partition',
   { timeout: 180_000 },
-  (kind) => {
-    const seed = firstSeedWithPartition(kind)
-    const result = runPlan(planOfSeed(seed, kind))
-    expect(result.violations, `npx quorate chaos replay ${seed} --kind ${kind}`).toEqual([])
-    // A run proves something only if the partition took effect and there was work to check.
-    expect(partitions.filter((fault) => result.applied[fault] > 0)).not.toEqual([])
-    expect(result.acked).toBeGreaterThan(0)
-    expect(result.copiesChecked).toBeGreaterThan(0)
-    if (kind === 'sim-groups') expect(result.groups?.started).toBeGreaterThan(0)
-    if (kind === 'sim-held') expect(result.held?.['release']).toBeGreaterThan(0)
-    if (kind === 'sim-timers') expect(result.timers?.['ticks']).toBeGreaterThan(0)
-    if (kind === 'sim-backup') expect(result.backup?.['records read']).toBeGreaterThan(0)
-    if (kind === 'sim-mistakes') expect(result.mistake?.['second histories']).toBe(1)
-    if (kind === 'sim-kafka') {
-      expect(result.kafka?.['Produce NONE']).toBeGreaterThan(0)
-      expect(result.kafka?.['mirrored lags']).toBeGreaterThan(0)
-    }
-    if (kind === 'sim-zones') expect(result.zoneOutages).toBe(3)
-    if (kind === 'sim-combined') expect(result.combined?.['handled']).toBeGreaterThan(0)
-  },
+  expectSampleToPass,
 )

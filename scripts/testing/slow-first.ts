@@ -7,7 +7,6 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 /** The files that take much longer than their size suggests. The first one starts first. */
 const slowFiles: readonly string[] = [
   'cluster-tests/test/plan-sample.test.ts',
-  'raft/test/explore-sample.test.ts',
   'cluster-tests/test/held-model.test.ts',
 
   'cluster-tests/test/full/mutants.test.ts',

@@ -7,12 +7,9 @@ import { expectSafe } from '../../explore/expect-safe.ts'
 
 const isLong = process.env['RAFT_EXPLORE'] === 'long'
 
-/** The quick tier explores the bounds `two` (explore-sample.test.ts). */
-const { two: _, ...largerBounds } = bounds
-
 describe('every world within reach', () => {
   // Guarantee 31.
-  test.each(Object.entries(isLong ? longBounds : largerBounds))(
+  test.each(Object.entries(isLong ? longBounds : bounds))(
     'keeps what is committed: %s',
     (_name, limits) => expectSafe(limits),
     isLong ? 1_200_000 : 120_000,
