@@ -25,7 +25,7 @@ import {
 } from '../src/cluster/nodes.ts'
 import { waitUntilDone } from '../src/cluster/wait.ts'
 import { UsageError } from '../src/common/errors.ts'
-import { kafkaWarnings } from '../src/common/kafka-warnings.ts'
+import { internalTopicWarnings, kafkaWarnings } from '../src/common/kafka-warnings.ts'
 import { jsonText } from '../src/common/output.ts'
 import {
   pendingNode,
@@ -576,6 +576,15 @@ describe('the status of a cluster with TLS', () => {
     expect(kafkaWarnings({ nodes, level: 6 })).toEqual([expect.stringContaining('feature level 7')])
     expect(kafkaWarnings({ nodes, level: 7 })).toEqual([
       expect.stringMatching(/^! n2 .*--kafka-listen$/),
+    ])
+  })
+
+  test("warns about a topic that has the name of one of Kafka's internal topics", () => {
+    const topics = ['orders', '__consumer_offsets', '__consumer_offsets']
+    expect(internalTopicWarnings({ nodes: [node('n1')] }, topics)).toEqual([])
+    const nodes = [{ ...node('n1'), kafka: 'one:9092' }]
+    expect(internalTopicWarnings({ nodes }, topics)).toEqual([
+      expect.stringMatching(/^! __consumer_offsets .* quorate topic rm __consumer_offsets$/),
     ])
   })
 

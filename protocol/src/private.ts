@@ -123,7 +123,12 @@ export type { FabricStream, StreamHandlers } from './fabric/stream.ts'
 export type { StreamRole } from './fabric/stream-message.ts'
 export { FabricSubjects, fabricNamePattern, fabricNameRule } from './fabric/subjects.ts'
 export { decodeWho, encodeWho, type WhoAnswer } from './fabric/who.ts'
-export { anyGroupNameRule, kafkaTopicName, validKafkaGroupName } from './kafka/kafka-names.ts'
+export {
+  anyGroupNameRule,
+  isKafkaInternalTopic,
+  kafkaTopicName,
+  validKafkaGroupName,
+} from './kafka/kafka-names.ts'
 export type { KafkaProducer, KafkaProducerId } from './kafka/kafka-transaction-operations.ts'
 export type {
   BackupCutReply,

@@ -8,7 +8,7 @@ import { verdictTitle } from '@quorate/protocol/private'
 import { clockWarnings } from '../common/clock-warnings.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type CheckOptions, searchSettings, targetFlags, withClient } from '../common/connection.ts'
-import { kafkaWarnings } from '../common/kafka-warnings.ts'
+import { internalTopicWarnings, kafkaWarnings } from '../common/kafka-warnings.ts'
 import { limitWarnings } from '../common/limit-warnings.ts'
 import { oldNodeWarnings } from '../common/old-node-warnings.ts'
 import { printRows, table } from '../common/output.ts'
@@ -64,6 +64,7 @@ function statusWarnings(status: ClusterStatus, all: readonly Diagnosis[]): strin
   const causes = all.flatMap((each) => [each, ...each.also]).map(({ cause }) => cause)
   const isNew = (limit: string): boolean =>
     !causes.some((cause) => cause.startsWith(`the limit ${limit} `))
+  const topics = all.map(({ topic }) => topic)
   return [
     ...limitWarnings(status.nodes, isNew),
     ...clockWarnings(status),
@@ -72,6 +73,7 @@ function statusWarnings(status: ClusterStatus, all: readonly Diagnosis[]): strin
     ...zoneLines(status),
     ...oldNodeWarnings(status),
     ...kafkaWarnings(status),
+    ...internalTopicWarnings(status, topics),
     ...refusalWarnings(status.nodes),
   ]
 }

@@ -71,6 +71,12 @@ export function createContext(parts: NodeParts, peers: Peers): NodeContext {
         return (yield* readUsage(parts, topicIds)).filling
       },
       topicBytes: () => topicBytesOf(directory),
+      dataDirectory() {
+        const { diskTotalBytes: totalBytes, diskFreeBytes } = parts.storage.metrics()
+        // A simulated disk may be infinite.
+        const freeBytes = Number.isFinite(diskFreeBytes) ? diskFreeBytes : undefined
+        return { path: parts.options.folder, totalBytes, freeBytes }
+      },
     },
     attempts,
     senders,

@@ -44,7 +44,7 @@ export interface StorageParts {
   readonly segmentActor: SegmentActor
   /** Metrics that are kept here because their actors may be restarted. */
   readonly scrub: ScrubMetrics
-  readonly found: { freeBytes: number | undefined }
+  readonly found: { freeBytes: number | undefined; totalBytes: number | undefined }
   /** It is undefined on a simulated disk. */
   readonly watch: FileWatch | undefined
   readonly reader: LogReader
@@ -183,7 +183,7 @@ function startMonitors(
   }
   const createScrubber = () => new ScrubberActor(scrubOptions)
   const scrubber = spawner.spawn('scrubber', createScrubber, monitorOptions)
-  const found: StorageParts['found'] = { freeBytes: undefined }
+  const found: StorageParts['found'] = { freeBytes: undefined, totalBytes: undefined }
   const spaceOptions = {
     ...shared,
     reserveBytes: settings.diskReserveBytes,
@@ -192,8 +192,9 @@ function startMonitors(
     everyMs: settings.diskRetryMs,
     ticked: () => shared.watch?.check(),
     belowReserve: (below: boolean) => owner.diskFull('reserve', below),
-    found: (freeBytes: number) => {
+    found: (freeBytes: number, totalBytes: number | undefined) => {
       found.freeBytes = freeBytes
+      found.totalBytes = totalBytes
     },
     probe: settings.probe,
   }
@@ -237,6 +238,7 @@ export function metricsOf(
     ...segmentActor.metrics,
     diskFull,
     diskFreeBytes: found.freeBytes,
+    diskTotalBytes: found.totalBytes,
     scrub,
   }
 }

@@ -118,6 +118,8 @@ export interface StorageMetrics {
   readonly diskFull: boolean
   /** The free bytes on the data directory's volume at the last measurement, or undefined before the first. */
   readonly diskFreeBytes: number | undefined
+  /** The size of that volume, or undefined if it is unknown. */
+  readonly diskTotalBytes: number | undefined
   readonly scrub: Readonly<ScrubMetrics>
 }
 

@@ -71,6 +71,7 @@ export class FakeNode implements NodeContext {
   usage = {
     filling: () => mapInSteps([], (each) => each),
     topicBytes: () => new Map<number, number>(),
+    dataDirectory: () => ({ path: 'data', totalBytes: undefined, freeBytes: undefined }),
   }
   attempts = this.#shared.attempts
   senders = this.#shared.senders

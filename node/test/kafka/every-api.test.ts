@@ -145,6 +145,13 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
   DescribeCluster: [
     reads([], (by) => by.request('DescribeCluster', { includeClusterAuthorizedOperations: true })),
   ],
+  DescribeLogDirs: [
+    {
+      needs: ['monitor'],
+      run: (by) => by.request('DescribeLogDirs', { topics: null }),
+      refusal: 'CLUSTER_AUTHORIZATION_FAILED',
+    },
+  ],
   Metadata: [
     reads([], (by) => by.request('Metadata', {})),
     reads(['describe orders'], (by) => by.topic('orders')),

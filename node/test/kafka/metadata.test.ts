@@ -163,7 +163,7 @@ test.each(['is killed', 'is cut off from the leader', 'stays down after both hav
   },
 )
 
-test('DescribeCluster agrees with Metadata, and reports the authorized operations as unknown', () => {
+test('DescribeCluster agrees with Metadata, and refuses to list controllers', () => {
   const client = start(3)
   const { clusterId, controllerId, brokers } = client.request('Metadata', { topics: [] })
   const request = { includeClusterAuthorizedOperations: true }
@@ -172,8 +172,9 @@ test('DescribeCluster agrees with Metadata, and reports the authorized operation
     clusterId,
     controllerId,
     brokers: brokers.map(({ nodeId, ...broker }) => ({ brokerId: nodeId, ...broker })),
-    clusterAuthorizedOperations: -(2 ** 31),
   })
+  const ofControllers = client.request('DescribeCluster', { ...request, endpointType: 2 })
+  expect(errorIn(ofControllers)).toBe('MISMATCHED_ENDPOINT_TYPE')
 })
 
 test('a broker that has gone stays listed for several heartbeats of a consumer, and is then left out', () => {
@@ -184,6 +185,15 @@ test('a broker that has gone stays listed for several heartbeats of a consumer, 
   expect(brokerIds(client)).toEqual({ n3, ...others })
   cluster.pass(4000)
   expect(brokerIds(client)).toEqual(others)
+  const fenced = (includeFencedBrokers: boolean) =>
+    client
+      .request('DescribeCluster', {
+        includeClusterAuthorizedOperations: false,
+        includeFencedBrokers,
+      })
+      .brokers.map(({ isFenced }) => isFenced)
+  expect(fenced(false)).toEqual([false, false])
+  expect(fenced(true)).toEqual([false, false, true])
 })
 
 test('a topic is created only if both the node and the request allow it', () => {

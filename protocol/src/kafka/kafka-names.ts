@@ -4,6 +4,20 @@ import { groupNameRule } from '../options/group-settings.ts'
 /** The topic whose leader coordinates all Kafka groups. Clients cannot use it as a topic. */
 export const kafkaTopicName = '$kafka'
 
+const internalTopics: ReadonlySet<string> = new Set([
+  '__consumer_offsets',
+  '__transaction_state',
+  '__share_group_state',
+])
+
+/**
+ * Returns true if Apache Kafka stores its own state in the topic with this name. Tools such as Burrow read these
+ * topics, and would take an empty one to mean that no group has lag.
+ */
+export function isKafkaInternalTopic(name: string): boolean {
+  return internalTopics.has(name)
+}
+
 const groupNameBytesMax = 255
 const encoder = new TextEncoder()
 

@@ -6,7 +6,7 @@ import { nothing, theTopic, unlessDryRun } from '../operations/changes.ts'
 import { kafkaLevel } from '../operations/feature-levels.ts'
 import type { Operation } from '../operations/operation.ts'
 import { encoded } from '../operations/operation.ts'
-import { login, perItem } from '../operations/rights.ts'
+import { login, monitor, perItem } from '../operations/rights.ts'
 
 function reading(meaning: string): Operation<unknown, unknown> {
   return {
@@ -34,6 +34,11 @@ export const kafkaTopicOperations = {
   // The handler audits the topics that it creates.
   'kafka-metadata': {
     ...reading('Returns the brokers, and the leaders of the given topics or of all topics.'),
+    withoutQuorum: true as const,
+  },
+  'kafka-log-dirs': {
+    ...reading("Returns the sizes of this node's replicas, and its free disk space."),
+    needs: monitor,
     withoutQuorum: true as const,
   },
   'kafka-create-topic': changing('Creates a topic.', theTopicUnlessDryRun),

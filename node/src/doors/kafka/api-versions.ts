@@ -12,7 +12,6 @@ export const unservedApis: Readonly<Record<number, string>> = {
   30: 'CreateAcls',
   31: 'DeleteAcls',
   34: 'AlterReplicaLogDirs',
-  35: 'DescribeLogDirs',
   43: 'ElectLeaders',
   45: 'AlterPartitionReassignments',
   46: 'ListPartitionReassignments',

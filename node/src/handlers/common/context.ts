@@ -204,6 +204,12 @@ interface LocalUsage {
   filling(topicIds?: ReadonlySet<number>): Steps<readonly LimitUsage[]>
   /** Returns the size of this node's logs, by topic id. */
   topicBytes(): ReadonlyMap<number, number>
+  /** Returns the path of the data directory, and the latest measurement of its volume. It visits no replica. */
+  dataDirectory(): {
+    readonly path: string
+    readonly totalBytes: number | undefined
+    readonly freeBytes: number | undefined
+  }
 }
 
 /** The nodes whose disks an operator has declared permanently lost. */

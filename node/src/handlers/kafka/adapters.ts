@@ -9,6 +9,7 @@ import { groupAdminMethods } from './group-admin.ts'
 import { groupOffsetAdapters } from './group-offsets.ts'
 import { groupAdapters } from './groups.ts'
 import { listOffsetsAdapters } from './list-offsets.ts'
+import { logDirAdapters } from './log-dirs.ts'
 import { metadataAdapters } from './metadata.ts'
 import { mirrorMethod } from './mirror.ts'
 import { nativeOffsetsMethod } from './native-offsets.ts'
@@ -23,6 +24,7 @@ export const adapters: KafkaAdapters = {
   ...fetchAdapters,
   ...listOffsetsAdapters,
   ...metadataAdapters,
+  ...logDirAdapters,
   ...topicAdapters,
   ...groupAdapters,
   ...consumerGroupAdapters,

@@ -9,10 +9,12 @@ import { groupErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import { refusedJoin, refusedSync } from '../../partition/kafka/classic-group.ts'
 import { deadlineIn, type Task, unwrap } from '../../scheduling/task.ts'
+import type { Authorizing } from '../common/authorize.ts'
 import type { Needs } from '../common/context.ts'
 import { hostOf } from '../common/fetch-starts.ts'
 import { adminDeadline, catchUp, propose, synchronize } from '../common/metadata.ts'
 import { seesGroup } from '../common/visibility.ts'
+import { operationsOnGroup } from './authorized-operations.ts'
 import {
   askCoordinator,
   awaitCoordinator,
@@ -119,9 +121,16 @@ function* handleJoin(
   )
 }
 
-function* describe(context: Context, { group }: KafkaCall) {
-  if (protocolOf(context, group) === 'native') return nativeGroup
-  return (yield* askCoordinator(context, (groups) => groups.describe(group))) ?? unknownGroup
+function* describe(
+  context: Context & Authorizing,
+  { caller, group, body }: KafkaCall<KafkaRequest<'DescribeGroups'>>,
+) {
+  const found =
+    protocolOf(context, group) === 'native'
+      ? nativeGroup
+      : ((yield* askCoordinator(context, (groups) => groups.describe(group))) ?? unknownGroup)
+  if (!body.includeAuthorizedOperations) return found
+  return { ...found, authorizedOperations: operationsOnGroup(context, caller, group) }
 }
 
 /** Turns a filter of ListGroups into a predicate. An empty filter allows everything. */

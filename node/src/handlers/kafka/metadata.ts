@@ -5,6 +5,7 @@
 
 import { type ErrorCode, isLetterTopic, QuorateError, validTopicName } from '@quorate/protocol'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
+import { brokerEndpoints } from '../../doors/kafka/wire/cluster-messages.ts'
 import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/state.ts'
@@ -22,15 +23,16 @@ import {
 import { createOnProduce, mayCreate } from '../common/topic-lookup.ts'
 import { awaitUsable } from '../topics/await-usable.ts'
 import { membersOf } from '../topics/describe.ts'
+import { operationsOnCluster, operationsOnTopic } from './authorized-operations.ts'
 import { type KafkaCall, oneOperation, ready } from './operations.ts'
 import type { KafkaAdapters } from './session.ts'
 import { kafkaDefaults } from './topic-configs.ts'
 import {
   findKafkaTopic,
-  isReservedName,
   type KafkaTopicReference,
   kafkaNameOf,
   referencesOf,
+  reservationOf,
   topicRefusal,
   uuidOf,
   visibleKafkaTopic,
@@ -63,7 +65,35 @@ function* handleMetadata(context: Context, request: Request): Task<Response> {
   // A node that is cut off disconnects the client, which would otherwise keep asking it instead of another broker.
   if (!reachesMetadataQuorum(context) && topics.length > 0 && !topics.some(hasLeader))
     exchange.dismiss('this node cannot reach a quorum, and knows no leader of the requested topics')
-  return { ...clusterOf(context), topics }
+  return { ...clusterOf(context), topics, ...clusterOperations(context, request) }
+}
+
+function describeCluster(
+  context: Context,
+  request: KafkaCall<KafkaRequest<'DescribeCluster'>>,
+): KafkaResponse<'DescribeCluster'> {
+  const { brokers: listed, ...cluster } = clusterOf(context)
+  if (request.body.endpointType !== brokerEndpoints) {
+    const errorCode = kafkaErrors.MISMATCHED_ENDPOINT_TYPE
+    const errorMessage = 'quorate has no separate controllers; connect with bootstrap.servers'
+    return { ...cluster, errorCode, errorMessage, brokers: [] }
+  }
+  const shown = request.body.includeFencedBrokers
+    ? brokersOf(context, context.cluster.nodeIds())
+    : listed
+  const brokers = shown.map(({ nodeId: brokerId, ...broker }) => {
+    return { brokerId, ...broker, isFenced: !listed.some(({ nodeId }) => nodeId === brokerId) }
+  })
+  const operations = clusterOperations(context, request)
+  return { ...cluster, errorCode: kafkaErrors.NONE, brokers, ...operations }
+}
+
+function clusterOperations(
+  context: Context,
+  { caller, body }: KafkaCall<{ readonly includeClusterAuthorizedOperations: boolean }>,
+): Pick<Response, 'clusterAuthorizedOperations'> {
+  if (!body.includeClusterAuthorizedOperations) return {}
+  return { clusterAuthorizedOperations: operationsOnCluster(context, caller) }
 }
 
 function hasLeader({ partitions }: TopicRoute): boolean {
@@ -73,18 +103,20 @@ function hasLeader({ partitions }: TopicRoute): boolean {
 function clusterOf(context: Context) {
   const { cluster } = context
   const nodes = cluster.nodeIds()
-  const brokersOf = (ids: readonly string[]): Broker[] =>
-    ids.flatMap((node) => brokerOf(context, node) ?? []).sort((a, b) => a.nodeId - b.nodeId)
-  const up = brokersOf(nodes.filter((node) => cluster.isUp(node)))
+  const running = nodes.filter((node) => cluster.isUp(node))
   const isListed = (node: string): boolean =>
     cluster.isUp(node) || cluster.wasLostWithin(node, failedBrokerListedMs)
   return {
     clusterId: context.metadata().clusterId,
-    controllerId: up[0]?.nodeId ?? -1,
+    controllerId: brokersOf(context, running)[0]?.nodeId ?? -1,
     // A node that is cut off from the metadata quorum lists all brokers. Those that it cannot reach may be healthy, and
     // clients forget any broker that is not listed.
-    brokers: brokersOf(reachesMetadataQuorum(context) ? nodes.filter(isListed) : nodes),
+    brokers: brokersOf(context, reachesMetadataQuorum(context) ? nodes.filter(isListed) : nodes),
   }
+}
+
+function brokersOf(context: Context, nodes: readonly string[]): Broker[] {
+  return nodes.flatMap((node) => brokerOf(context, node) ?? []).sort((a, b) => a.nodeId - b.nodeId)
 }
 
 /** Returns a node as Kafka clients know it, or undefined if it does not serve them. The node may be down. */
@@ -99,7 +131,7 @@ function* allRoutes(context: Context, request: Request): Task<TopicRoute[]> {
   const routes = mapInSteps(context.metadata().topics(), ({ id }) => {
     // Look the topic up again, because other work runs between the steps and may change or delete it.
     const topic = visibleKafkaTopic(context, request, id)
-    return topic ? routeOf(context, topic) : []
+    return topic ? routeOf(context, request, topic) : []
   })
   return (yield* context.shares.unhurried(request.caller, routes)).flat()
 }
@@ -112,7 +144,7 @@ function* routesOf(
   const find = yield* topicFinder(context, request, wanted, request.body.allowAutoTopicCreation)
   const routes = mapInSteps(wanted, (asked): TopicRoute => {
     const found = find(asked)
-    if (typeof found !== 'string') return routeOf(context, found)
+    if (typeof found !== 'string') return routeOf(context, request, found)
     const errorCode = kafkaErrorOf(
       { code: found },
       {
@@ -171,7 +203,7 @@ function* createMissing(
   names: readonly string[],
 ): Task<ReadonlySet<string>> {
   const checks = mapInSteps(names, (name) =>
-    validTopicName(name) && !isReservedName(name) && mayCreate(context, request, name) ? name : [],
+    validTopicName(name) && !reservationOf(name) && mayCreate(context, request, name) ? name : [],
   )
   const allowed = (yield* context.shares.paced(request.caller, checks)).flat()
   const pending = new Set(allowed)
@@ -189,13 +221,16 @@ function* createMissing(
   return pending
 }
 
-function routeOf(context: Context, topic: TopicMetadata): TopicRoute {
+function routeOf(context: Context, { caller, body }: Request, topic: TopicMetadata): TopicRoute {
   return {
     errorCode: kafkaErrors.NONE,
     name: kafkaNameOf(topic),
     topicId: uuidOf(context, topic),
     isInternal: isLetterTopic(topic.name),
     partitions: topic.partitions.map((places) => partitionRoute(context, topic.id, places)),
+    topicAuthorizedOperations: body.includeTopicAuthorizedOperations
+      ? operationsOnTopic(context, caller, topic.name)
+      : undefined,
   }
 }
 
@@ -237,14 +272,9 @@ function disconnect(error: QuorateError): never {
 export const metadataAdapters = {
   Metadata: oneOperation({ verb: 'kafka-metadata', serve: handleMetadata, failed: disconnect }),
 
-  /** Without this API, Java's client asks for the cluster's authorized operations in a Metadata version that lacks them. */
   DescribeCluster: oneOperation({
     verb: 'kafka-metadata',
-    serve(context) {
-      const { brokers, ...cluster } = clusterOf(context)
-      const listed = brokers.map(({ nodeId, ...broker }) => ({ brokerId: nodeId, ...broker }))
-      return ready({ ...cluster, errorCode: kafkaErrors.NONE, brokers: listed })
-    },
+    serve: (context, request) => ready(describeCluster(context, request)),
     failed: disconnect,
   }),
 } satisfies Partial<KafkaAdapters>

@@ -3,7 +3,7 @@
 // this node's copy of the metadata, which may lag.
 
 import { isLetterTopic, type QuorateError } from '@quorate/protocol'
-import { deadLetterQueueOf } from '@quorate/protocol/private'
+import { deadLetterQueueOf, isKafkaInternalTopic } from '@quorate/protocol/private'
 import { invalidKafkaName } from '../../api/kafka-errors.ts'
 import type { AnyRequest } from '../../api/request.ts'
 import { noUuid } from '../../doors/kafka/wire/fields.ts'
@@ -28,14 +28,22 @@ export function referencesOf(
   return [...[...names].map((name) => ({ name })), ...[...uuids].map((uuid) => ({ uuid }))]
 }
 
-/** Returns true if the name is reserved for dead-letter queues, so that Kafka clients cannot create such a topic. */
-export function isReservedName(kafkaName: string): boolean {
+/** Returns why Kafka clients cannot create a topic with this name, or undefined if the name is not reserved. */
+export function reservationOf(kafkaName: string): string | undefined {
+  if (isQueueName(kafkaName))
+    return 'names that begin with "__dlq." are reserved for dead-letter queues'
+  if (isKafkaInternalTopic(kafkaName))
+    return "the name is reserved, because tools would read Kafka's internal state from this topic, and quorate stores none in it"
+  return undefined
+}
+
+function isQueueName(kafkaName: string): boolean {
   return kafkaName.startsWith('__dlq.')
 }
 
 /** Returns quorate's own name for a topic, which grants and operations use, whether or not the topic exists. */
 export function nativeNameOf(context: Needs<'metadata'>, kafkaName: string): string {
-  if (!isReservedName(kafkaName) || context.metadata().topicByName(kafkaName)) return kafkaName
+  if (!isQueueName(kafkaName) || context.metadata().topicByName(kafkaName)) return kafkaName
   return deadLetterQueueOf(kafkaName) ?? kafkaName
 }
 

@@ -51,10 +51,10 @@ import {
 } from './topic-configs.ts'
 import {
   findKafkaTopic,
-  isReservedName,
   type KafkaTopicReference,
   kafkaNameOf,
   referencesOf,
+  reservationOf,
   topicRefusal,
   uuidOf,
 } from './topic-names.ts'
@@ -141,11 +141,8 @@ function* handleCreate(
   const { topic: name, body } = request
   if (yield* lookUp(context, request, 'manage'))
     throw new QuorateError('QUORATE_TOPIC_EXISTS', name)
-  if (isReservedName(name))
-    throw new QuorateError(
-      'QUORATE_INVALID_TOPIC',
-      `${name}; names that begin with "__dlq." are reserved for dead-letter queues`,
-    )
+  const reservation = reservationOf(name)
+  if (reservation) throw new QuorateError('QUORATE_INVALID_TOPIC', `${name}; ${reservation}`)
   const shape = shapeOf(context, body)
   const { level } = context.metadata().state
   const config = topicConfig({ ...kafkaDefaults, ...changedOptions({}, body.configs, level) })

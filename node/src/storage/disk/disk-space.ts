@@ -8,7 +8,12 @@ import type { Disk, DiskError } from './disk.ts'
 
 export type DiskSpaceMessage =
   | { readonly type: 'tick' }
-  | { readonly type: 'found'; readonly error: DiskError | undefined; readonly bytes: number }
+  | {
+      readonly type: 'found'
+      readonly error: DiskError | undefined
+      readonly bytes: number
+      readonly totalBytes?: number | undefined
+    }
   | { readonly type: 'close'; readonly done: () => void }
 
 export interface DiskSpaceOptions {
@@ -20,8 +25,8 @@ export interface DiskSpaceOptions {
   readonly dueBytes: () => number
   readonly everyMs: number
   readonly belowReserve: (below: boolean) => void
-  /** Receives the free space after each successful measurement. */
-  readonly found: (freeBytes: number) => void
+  /** Receives the free space after each successful measurement, and the size of the volume if it is known. */
+  readonly found: (freeBytes: number, totalBytes: number | undefined) => void
   /** Called before each measurement, for other checks of the data directory that are due equally often. */
   readonly ticked?: () => void
   readonly probe: NodeProbe
@@ -62,7 +67,7 @@ export class DiskSpaceActor implements Actor<DiskSpaceMessage> {
         // Ignore a measurement that this actor requested before it failed and was restarted.
         if (!this.#measuring) return
         this.#measuring = false
-        if (message.error === undefined) this.#found(message.bytes)
+        if (message.error === undefined) this.#found(message.bytes, message.totalBytes)
         if (this.#closing === undefined) this.#later()
         else this.#close()
         return
@@ -86,11 +91,13 @@ export class DiskSpaceActor implements Actor<DiskSpaceMessage> {
     this.#measuring = true
     const { disk, folder } = this.#options
     const { self } = this.#context
-    disk.freeBytes(folder, (error, bytes) => self.reply({ type: 'found', error, bytes }))
+    disk.freeBytes(folder, (error, bytes, totalBytes) =>
+      self.reply({ type: 'found', error, bytes, totalBytes }),
+    )
   }
 
-  #found(bytes: number): void {
-    this.#options.found(bytes)
+  #found(bytes: number, totalBytes: number | undefined): void {
+    this.#options.found(bytes, totalBytes)
     const { reserveBytes, dueBytes } = this.#options
     this.#below = Math.max(0, bytes - dueBytes()) < reserveBytes * (this.#below ? resumeFactor : 1)
     this.#options.belowReserve(this.#below)

@@ -175,11 +175,14 @@ class NodeDisk implements Disk {
     })
   }
 
-  freeBytes(path: string, done: (error: DiskError | undefined, bytes: number) => void): void {
+  freeBytes(path: string, done: Parameters<Disk['freeBytes']>[1]): void {
     fs.statfs(path, (error, found) => {
       if (error !== null) done(wrap(path, error), 0)
-      // `bavail` counts units of `frsize`. `bsize` may differ, and is used only as a fallback.
-      else done(undefined, found.bavail * (found.frsize || found.bsize))
+      else {
+        // Both counts are in units of `frsize`. `bsize` may differ, and is used only as a fallback.
+        const unitBytes = found.frsize || found.bsize
+        done(undefined, found.bavail * unitBytes, found.blocks * unitBytes)
+      }
     })
   }
 

@@ -95,8 +95,14 @@ export interface Disk {
   remove(path: string, done: Done): void
   syncFolderSync(folder: string): void
   syncFolder(folder: string, done: Done): void
-  /** Reports how many bytes an unprivileged process can still allocate on the volume of `path`. */
-  freeBytes(path: string, done: (error: DiskError | undefined, bytes: number) => void): void
+  /**
+   * Reports how many bytes an unprivileged process can still allocate on the volume of `path`. The real disk also
+   * reports the size of the volume.
+   */
+  freeBytes(
+    path: string,
+    done: (error: DiskError | undefined, bytes: number, totalBytes?: number) => void,
+  ): void
   /** Only the real disk has this, because no other program changes the files of a simulated one. */
   readonly guard?: FileGuard
 }

@@ -15,6 +15,9 @@ import {
   uuid,
 } from './fields.ts'
 
+/** The `endpointType` of DescribeCluster that asks for brokers, and not for Kafka's controllers. */
+export const brokerEndpoints = 1
+
 export const clusterMessages = {
   ListOffsets: {
     key: 2,
@@ -102,6 +105,30 @@ export const clusterMessages = {
       throttleTimeMs: int32.since(1),
     }),
   },
+  DescribeLogDirs: {
+    key: 35,
+    versions: { min: 0, max: 4, flexible: 2 },
+    request: struct({ topics: structs({ topic: string, partitions: array(int32) }).orNull() }),
+    response: struct({
+      throttleTimeMs: int32.or(0),
+      errorCode: int16.since(3),
+      results: structs({
+        errorCode: int16,
+        logDir: string,
+        topics: structs({
+          name: string,
+          partitions: structs({
+            partitionIndex: int32,
+            partitionSize: int64,
+            offsetLag: int64.or(0),
+            isFutureKey: bool.or(false),
+          }),
+        }),
+        totalBytes: int64.or(-1).since(4),
+        usableBytes: int64.or(-1).since(4),
+      }),
+    }),
+  },
   SaslAuthenticate: {
     key: 36,
     versions: { min: 0, max: 2, flexible: 2 },
@@ -115,15 +142,26 @@ export const clusterMessages = {
   },
   DescribeCluster: {
     key: 60,
-    versions: { min: 0, max: 0, flexible: 0 },
-    request: struct({ includeClusterAuthorizedOperations: bool }),
+    versions: { min: 0, max: 2, flexible: 0 },
+    request: struct({
+      includeClusterAuthorizedOperations: bool,
+      endpointType: int8.or(brokerEndpoints).since(1),
+      includeFencedBrokers: bool.since(2),
+    }),
     response: struct({
       throttleTimeMs: int32.or(0),
       errorCode: int16,
       errorMessage: string.orNull(),
+      endpointType: int8.or(brokerEndpoints).since(1),
       clusterId: string,
       controllerId: int32,
-      brokers: structs({ brokerId: int32, host: string, port: int32, rack: string.orNull() }),
+      brokers: structs({
+        brokerId: int32,
+        host: string,
+        port: int32,
+        rack: string.orNull(),
+        isFenced: bool.since(2),
+      }),
       clusterAuthorizedOperations: unknownOperations,
     }),
   },
