@@ -132,11 +132,24 @@ describe('a refusal', () => {
       { apiKey: 0, minVersion: 0, maxVersion: 9 },
       { apiKey: 1, minVersion: 4, maxVersion: 13 },
     ])
-    expect(apiKeys.map(({ apiKey }) => apiKey)).not.toContain(76)
+    expect(apiKeys.map(({ apiKey }) => apiKey)).not.toContain(78)
+  })
+
+  test.for([
+    ['ShareGroupHeartbeat', 'no share groups'],
+    ['StreamsGroupHeartbeat', 'group.protocol=classic'],
+  ] as const)('of %s tells both the client and the log why', ([api, reason]) => {
+    const rig = new DoorRig()
+    const text = expect.stringContaining(reason)
+    expect(rig.connect().ask(api, 0, {})).toMatchObject({
+      errorCode: kafkaErrors.UNSUPPORTED_VERSION,
+      errorMessage: text,
+    })
+    expect(rig.closings).toMatchObject([{ reason: 'unsupported', text }])
   })
 
   test.each([
-    ['unsupported', 'ShareGroupHeartbeat is not', headerOnly(76, 0)],
+    ['unsupported', 'ShareFetch is not', headerOnly(78, 0)],
     ['unsupported', 'the key 200', headerOnly(200, 0)],
     ['unsupported', 'Produce version 2 is not supported, only versions 3 to 9', headerOnly(0, 2)],
     ['protocol-error', 'Produce version 9', headerOnly(0, 9)],
@@ -159,7 +172,7 @@ describe('a refusal', () => {
   test('is logged 20 times a minute for each reason', () => {
     const rig = new DoorRig()
     for (const _ of range(50)) rig.connect().send(lengthOf(0))
-    rig.connect().send(headerOnly(76, 0))
+    rig.connect().send(headerOnly(78, 0))
     expect(rig.closings).toHaveLength(21)
   })
 })

@@ -1,6 +1,7 @@
 // Says which APIs and versions the Kafka door serves, and names the APIs that it does not serve.
 
 import { kafkaErrors } from '../../api/kafka-errors.ts'
+import type { RefusedApi } from './exchange.ts'
 import { type ApiName, apiNames, type KafkaResponse, messages } from './wire/messages.ts'
 
 /**
@@ -25,9 +26,18 @@ export const unservedApis: Readonly<Record<number, string>> = {
   66: 'ListTransactions',
   71: 'GetTelemetrySubscriptions',
   75: 'DescribeTopicPartitions',
-  76: 'ShareGroupHeartbeat',
+  77: 'ShareGroupDescribe',
   78: 'ShareFetch',
-  88: 'StreamsGroupHeartbeat',
+  79: 'ShareAcknowledge',
+  89: 'StreamsGroupDescribe',
+}
+
+/** The message with which each of the APIs in refused-messages.ts is refused. */
+export const refusalTexts: Readonly<Record<RefusedApi, string>> = {
+  ShareGroupHeartbeat:
+    'quorate has no share groups; use KafkaConsumer, or a native group if you need acknowledgements for single records',
+  StreamsGroupHeartbeat:
+    'quorate has no streams groups; set group.protocol=classic in the Kafka Streams application',
 }
 
 export const servedVersions: KafkaResponse<'ApiVersions'> = {

@@ -4,6 +4,7 @@ import type { Caller } from '../../api/caller.ts'
 import type { Task } from '../../scheduling/task.ts'
 import type { FetchBuffers } from './fetch-buffers.ts'
 import type { ApiName, KafkaRequest, KafkaResponse } from './wire/messages.ts'
+import type { refusedMessages } from './wire/refused-messages.ts'
 
 /** What the door knows about a request besides its body. */
 export interface KafkaExchange {
@@ -20,7 +21,9 @@ export interface KafkaExchange {
 
 /** The APIs that the connection answers itself. They need no login. */
 export const loginApis = ['ApiVersions', 'SaslHandshake', 'SaslAuthenticate'] as const
-export type AdaptedApi = Exclude<ApiName, (typeof loginApis)[number]>
+/** The APIs that the connection refuses itself. */
+export type RefusedApi = keyof typeof refusedMessages
+export type AdaptedApi = Exclude<ApiName, (typeof loginApis)[number] | RefusedApi>
 
 /** Serves a request of one connection, and reports failures in the response. If it throws, the connection is closed. */
 export type ServeKafkaApi = <Api extends AdaptedApi>(

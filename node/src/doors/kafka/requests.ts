@@ -5,10 +5,10 @@ import { type Chunks, chunksOf, joinChunks, QuorateError } from '@quorate/protoc
 import type { ConnectedCaller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { Task } from '../../scheduling/task.ts'
-import { servedVersions, unservedApis, versionRefusal } from './api-versions.ts'
+import { refusalTexts, servedVersions, unservedApis, versionRefusal } from './api-versions.ts'
 import type { CloseCause, KafkaDoorContext } from './door-context.ts'
 import { kafkaErrorName } from './door-metrics.ts'
-import { type AdaptedApi, loginApis, type ServeKafkaApi } from './exchange.ts'
+import { type AdaptedApi, loginApis, type RefusedApi, type ServeKafkaApi } from './exchange.ts'
 import { SaslLogin } from './sasl.ts'
 import {
   type ApiName,
@@ -17,7 +17,7 @@ import {
   type KafkaResponse,
   messages,
 } from './wire/messages.ts'
-import { type RequestStart, readRequest, readRequestStart } from './wire/reader.ts'
+import { type RequestStart, readClientId, readRequest, readRequestStart } from './wire/reader.ts'
 import { writeResponse } from './wire/writer.ts'
 
 /** The result of a request. The connection sends `frame` if it is set, and then closes if `close` is set. */
@@ -100,6 +100,9 @@ export class KafkaRequests {
       }
       case 'SaslAuthenticate':
         return yield* this.#authenticate(start, this.#read(api, start, frame).authBytes)
+      case 'ShareGroupHeartbeat':
+      case 'StreamsGroupHeartbeat':
+        return yield* this.#refuse(api, start, frame)
       case 'Produce':
         return yield* this.#produce(start, this.#read(api, start, frame))
       default:
@@ -109,6 +112,14 @@ export class KafkaRequests {
           yield* this.#adapt(api, start, this.#read(api, start, frame)),
         )
     }
+  }
+
+  /** Answers as a Kafka broker does on which the feature is off. Closing the connection then logs the reason. */
+  *#refuse(api: RefusedApi, start: RequestStart, frame: Chunks): Task<FrameReply> {
+    this.clientId = readClientId(frame)
+    const text = refusalTexts[api]
+    const refusal = { errorCode: kafkaErrors.UNSUPPORTED_VERSION, errorMessage: text }
+    return { ...(yield* this.#reply(api, start, refusal)), close: { reason: 'unsupported', text } }
   }
 
   *#produce(start: RequestStart, request: KafkaRequest<'Produce'>): Task<FrameReply> {

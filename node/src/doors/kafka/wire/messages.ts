@@ -5,6 +5,7 @@
 import { clusterMessages } from './cluster-messages.ts'
 import { groupMessages } from './group-messages.ts'
 import { recordMessages } from './record-messages.ts'
+import { refusedMessages } from './refused-messages.ts'
 import { topicMessages } from './topic-messages.ts'
 import { transactionMessages } from './transaction-messages.ts'
 
@@ -14,6 +15,7 @@ export const messages = {
   ...transactionMessages,
   ...topicMessages,
   ...clusterMessages,
+  ...refusedMessages,
 }
 
 export type ApiName = keyof typeof messages

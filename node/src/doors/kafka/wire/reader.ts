@@ -42,11 +42,20 @@ export function readRequest<Api extends ApiName>(
   frame: Chunks,
 ): { readonly clientId: string; readonly body: KafkaRequest<Api> } {
   const reader = new MessageReader(frame, type.version, isFlexible(type))
-  reader.take(8)
-  // The length prefix of the client id is an int16 even in flexible versions, where other strings use a varint.
-  const clientId = reader.text(Math.max(0, reader.integer(2)))
+  const clientId = clientIdAt(reader)
   reader.skipTags()
   return { clientId, body: reader.value(messages[type.api].request.layout) as KafkaRequest<Api> }
+}
+
+/** Reads only the client id of a request. */
+export function readClientId(frame: Chunks): string {
+  return clientIdAt(new MessageReader(frame, 0, false))
+}
+
+function clientIdAt(reader: MessageReader): string {
+  reader.take(8)
+  // The length prefix of the client id is an int16 even in flexible versions, where other strings use a varint.
+  return reader.text(Math.max(0, reader.integer(2)))
 }
 
 /** Reads a response, as the clients of tests and simulations do. */
