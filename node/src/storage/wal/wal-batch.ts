@@ -93,20 +93,33 @@ export class WalBatch {
 
   /** Returns true if the batch stays within all of its limits after adding this work. */
   hasRoomFor(work: WalWork, previousRecords: number, freeBytes: number, bytesMax: number): boolean {
-    let workBytes = 0
-    let pieces = 0
-    for (const entry of work.entries) {
-      workBytes += entry.sizeBytes
-      // At worst, the entry's header adds one buffer to the vectored write, and each piece of its payload adds two.
-      pieces += 1 + 2 * entry.payload.pieces.length
-    }
-    // In the worst case, every entry has a different term, and so needs its own directory record.
-    const records = this.records.length + work.entries.length + 2
-    const payload = this.payloadBytes + workBytes
-    const size = directoryBlocks(records, previousRecords) + blocksFor(payload)
-    if (size * blockBytes > freeBytes) return false
+    if (this.sizeWith(work, previousRecords) > freeBytes) return false
     if (this.isEmpty) return true
-    return records <= recordsMax && payload <= bytesMax && this.#payload.hasRoomFor(pieces)
+    let pieces = 0
+    // At worst, an entry's header adds one buffer to the vectored write, and each piece of its payload adds two.
+    for (const entry of work.entries) pieces += 1 + 2 * entry.payload.pieces.length
+    return (
+      this.#recordsWith(work) <= recordsMax &&
+      this.#payloadBytesWith(work) <= bytesMax &&
+      this.#payload.hasRoomFor(pieces)
+    )
+  }
+
+  /** Returns an upper bound for the size of the batch in its file after adding this work. */
+  sizeWith(work: WalWork, previousRecords: number): number {
+    const directory = directoryBlocks(this.#recordsWith(work), previousRecords)
+    return (directory + blocksFor(this.#payloadBytesWith(work))) * blockBytes
+  }
+
+  /** In the worst case, every entry has a different term, and so needs its own directory record. */
+  #recordsWith({ entries }: WalWork): number {
+    return this.records.length + entries.length + 2
+  }
+
+  #payloadBytesWith({ entries }: WalWork): number {
+    let bytes = this.payloadBytes
+    for (const entry of entries) bytes += entry.sizeBytes
+    return bytes
   }
 
   /** Adds one request's changes to the batch, and calls `placed` with the position of each entry in the payload. */

@@ -44,6 +44,9 @@ export interface WalPoolOptions {
   readonly workFailed: (error: DiskError) => void
 }
 
+/** The spare that is being prepared. */
+type Planned = Pick<WalFile, 'number' | 'sizeBytes'>
+
 const zeros = new Uint8Array(fillPieceBytes)
 /**
  * The number of bytes after which a file that is being filled is synced. One fsync of the whole file would delay the
@@ -66,6 +69,8 @@ export class WalPool {
   /** True while a write is waiting for a spare. */
   #isAwaited = false
   #nextNumber: number
+  /** The size that the next spare needs for a waiting write, which may exceed the configured size. */
+  #neededBytes = 0
 
   constructor(used: WalFile[], nextNumber: number, options: WalPoolOptions) {
     this.#used = used
@@ -121,9 +126,13 @@ export class WalPool {
     return this.#preparing
   }
 
-  /** Switches writing to the spare WAL file. Returns false if no spare is ready yet. */
-  takeSpare(): boolean {
+  /**
+   * Switches writing to the spare WAL file. Returns false if no spare is ready yet. If this spare is smaller than
+   * `neededBytes`, the next one will be large enough.
+   */
+  takeSpare(neededBytes = 0): boolean {
     const spare = this.#spare
+    this.#neededBytes = (spare?.sizeBytes ?? 0) < neededBytes ? neededBytes : 0
     this.#isAwaited = spare === undefined
     if (spare === undefined) {
       this.prepare()
@@ -145,9 +154,10 @@ export class WalPool {
     this.#preparing = true
     const number = this.#nextNumber
     this.#nextNumber += 1
+    const sizeBytes = Math.max(this.#options.settings.walFileBytes, this.#neededBytes)
     const recycled = this.#released.shift()
-    if (recycled !== undefined) this.#recycle(recycled, number)
-    else this.#create(number)
+    if (recycled !== undefined) this.#recycle(recycled, { number, sizeBytes })
+    else this.#create({ number, sizeBytes })
   }
 
   /**
@@ -193,35 +203,35 @@ export class WalPool {
     }
   }
 
-  #recycle(old: WalFile, number: number): void {
-    const { disk, folder, settings } = this.#options
-    if (old.sizeBytes !== settings.walFileBytes) {
-      // The old file does not have the configured size, so replace it instead of reusing it.
+  #recycle(old: WalFile, spare: Planned): void {
+    const { disk, folder } = this.#options
+    if (old.sizeBytes !== spare.sizeBytes) {
+      // The old file does not have the wanted size, so replace it instead of reusing it.
       old.file.close()
-      disk.remove(old.path, () => this.#options.continueWith(() => this.#create(number)))
+      disk.remove(old.path, () => this.#options.continueWith(() => this.#create(spare)))
       return
     }
-    const path = walPath(folder, number)
+    const path = walPath(folder, spare.number)
     old.file.close()
     disk.rename(old.path, path, (error) => {
       // Another program may have deleted the old file, which held nothing that is needed.
-      if (error?.code === 'ENOENT') this.#create(number)
+      if (error?.code === 'ENOENT') this.#create(spare)
       else if (error !== undefined) this.#preparationFailed(error, path)
       else {
         disk.open(path, 'write', (openError, file) => {
           if (openError !== undefined) this.#preparationFailed(openError, path)
-          else this.#finish(number, path, file)
+          else this.#finish(spare, path, file)
         })
       }
     })
   }
 
-  #create(number: number): void {
+  #create(spare: Planned): void {
     const { disk, folder } = this.#options
-    const path = walPath(folder, number)
+    const path = walPath(folder, spare.number)
     create(disk, path, (error, file) => {
       if (error !== undefined) this.#preparationFailed(error, path)
-      else this.#fill(number, path, file, blockBytes)
+      else this.#fill(spare, path, file, blockBytes)
     })
   }
 
@@ -229,16 +239,16 @@ export class WalPool {
    * Fills a new WAL file with zeros. Its blocks are then allocated, so later writes need not change
    * the file system's metadata.
    */
-  #fill(number: number, path: string, file: DiskFile, position: number): void {
-    const left = this.#options.settings.walFileBytes - position
+  #fill(spare: Planned, path: string, file: DiskFile, position: number): void {
+    const left = spare.sizeBytes - position
     if (left === 0) {
-      this.#finish(number, path, file)
+      this.#finish(spare, path, file)
       return
     }
     const piece = zeros.subarray(0, Math.min(left, fillPieceBytes))
     const end = position + piece.byteLength
     const next = (error: DiskError | undefined): void => {
-      if (error === undefined) this.#fill(number, path, file, end)
+      if (error === undefined) this.#fill(spare, path, file, end)
       else this.#preparationFailed(error, path, file)
     }
     file.write([piece], position, (error) => {
@@ -254,13 +264,12 @@ export class WalPool {
    * Writes a spare file's header, and syncs the file and its directory. Only then is it added to
    * the manifest, which must list only complete files.
    */
-  #finish(number: number, path: string, file: DiskFile): void {
+  #finish({ number, sizeBytes }: Planned, path: string, file: DiskFile): void {
     const { disk, folder, settings, identity } = this.#options
-    const fileBytes = settings.walFileBytes
     const salt = settings.random.integer('wal-salt', 0x1_0000_0000)
     const header = encodeWalFileHeader({
       fileNumber: number,
-      sizeBytes: fileBytes,
+      sizeBytes,
       salt,
       ...identity,
     })
@@ -276,7 +285,7 @@ export class WalPool {
         }
         disk.syncFolder(walFolder(folder), (folderError) => {
           if (folderError !== undefined) this.#preparationFailed(folderError, path, file)
-          else this.#enlist(new WalFile(number, path, file, fileBytes, salt))
+          else this.#enlist(new WalFile(number, path, file, sizeBytes, salt))
         })
       })
     })

@@ -11,7 +11,7 @@ import { RecentTimes } from '../../observe/recent-times.ts'
 import type { DiskError } from '../disk/disk.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 import type { WalFile } from '../log-files/wal-file.ts'
-import { BatchKind, type PreviousBatch } from '../log-files/wal-format.ts'
+import { BatchKind, blockBytes, type PreviousBatch } from '../log-files/wal-format.ts'
 import type { ShardLogState } from '../shard-log/shard-log.ts'
 import type { TailRecord } from '../shard-log/tail.ts'
 import { WalBatch, type WalWork } from './wal-batch.ts'
@@ -178,8 +178,7 @@ export class WalActor implements Actor<WalMessage> {
       return
     }
     if (this.#endsEarly()) this.#nextFile()
-    if (!this.#fits(first) && !this.#nextFile()) return
-    if (!this.#fits(first)) throw new Error('a request is larger than a WAL file')
+    while (!this.#fits(first)) if (!this.#nextFile(this.#fileBytesFor(first))) return
     this.#gather()
     this.#write(BatchKind.data)
   }
@@ -198,12 +197,17 @@ export class WalActor implements Actor<WalMessage> {
     return this.#batch.hasRoomFor(request, previousRecords, remainingBytes, walBatchBytesMax)
   }
 
+  /** Returns the size of a WAL file that is just large enough for the request. */
+  #fileBytesFor(request: WalRequest): number {
+    return blockBytes + this.#batch.sizeWith(request, this.#previous.records.length)
+  }
+
   /**
    * Switches to the spare WAL file. Returns false if none is ready yet, in which case the pool's
    * `ready` callback flushes again later.
    */
-  #nextFile(): boolean {
-    if (!this.#files.takeSpare()) return false
+  #nextFile(neededBytes = 0): boolean {
+    if (!this.#files.takeSpare(neededBytes)) return false
     this.#options.fileFilled()
     return true
   }
