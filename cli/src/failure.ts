@@ -240,7 +240,8 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
     'start a cluster with quorate dev, or name a node with --server nats://HOST:PORT',
   QUORATE_CLOSED: 'run the command again',
 
-  QUORATE_RECORD_TOO_LARGE: 'store the payload elsewhere and send a reference to it',
+  QUORATE_RECORD_TOO_LARGE:
+    'allow up to 17MiB with quorate topic alter TOPIC --max-message-bytes SIZE, or store the payload elsewhere and send a reference to it',
   QUORATE_BATCH_TOO_LARGE: 'send smaller records',
   QUORATE_CORRUPT_BATCH: report,
   QUORATE_PRODUCER_FENCED: 'run the command again',

@@ -230,7 +230,7 @@ describe('producer', () => {
     await producer.flush({ signal })
     await world.settle(producer.send(orders, { id: 'a', cents: 1 }, { signal }))
     await expect(
-      producer.send(topic('orders', { codec: 'bytes' }), new Uint8Array(2 ** 20), { signal }),
+      producer.send(topic('orders', { codec: 'bytes' }), new Uint8Array(18 * 2 ** 20), { signal }),
     ).rejects.toMatchObject({ code: 'QUORATE_RECORD_TOO_LARGE' })
     await world.settle(client.admin.listTopics({ signal }))
     await client.stream(orders, { signal }).close()

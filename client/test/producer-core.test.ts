@@ -136,13 +136,15 @@ describe('batching', () => {
   test('a record that fits no batch is refused before anything is sent', () => {
     const { world, cluster, client } = setUp()
     const sender = new Sender(world, client)
-    const sent = sender.send('orders', 'large', { value: new Uint8Array(960 * 1024) })
-    expect(sent.outcome?.error).toMatchObject({
-      code: 'QUORATE_RECORD_TOO_LARGE',
-      outcome: 'not-applied',
-    })
+    const refusal = { code: 'QUORATE_RECORD_TOO_LARGE', outcome: 'not-applied' }
+    const huge = sender.send('orders', 'huge', { value: new Uint8Array(17 * 2 ** 20) })
+    expect(huge.outcome?.error).toMatchObject(refusal)
     world.run(100)
     expect(cluster.requests).toEqual([])
+    const large = sender.send('orders', 'large', { value: new Uint8Array(960 * 1024) })
+    world.until(() => sender.settled)
+    expect(large.outcome?.error).toMatchObject(refusal)
+    expect(cluster.requests.filter(({ verb }) => verb === 'write')).toEqual([])
     const fits = sender.send('orders', 'fits', { value: new Uint8Array(950 * 1024) })
     world.until(() => sender.settled)
     expect(fits.outcome).toMatchObject({ error: undefined, offset: 0 })

@@ -93,7 +93,9 @@ export {
   maxFrameBytes,
   maxKafkaBatchBytes,
   maxLargeBatchBytes,
+  maxLargeFrameBytes,
   maxStoredBatchBytes,
+  maxStoredLargeBytes,
 } from './common/limits.ts'
 export { furtherAheadMs, furthestDeadlineMs } from './common/transaction-id.ts'
 export {
@@ -342,6 +344,7 @@ export type {
   KafkaSync,
   KafkaSyncReply,
 } from './kafka/kafka-group-operations.ts'
+export { allowsLargeRecords, kafkaBatchLimit, nativeBatchLimit } from './options/batch-limits.ts'
 export {
   overdueTicksDetail,
   recurrenceOf,
@@ -367,10 +370,12 @@ export {
 export { compactRecord } from './records/compact-record.ts'
 export { EncodedHeaders, headerCount, separateHeaders } from './records/encoded-headers.ts'
 export { withExpiry } from './records/expiry.ts'
+export { validateNativeBatch } from './records/record-batch.ts'
 export {
   type CopiedRecord,
   decodeHeaders,
   decodeRecords,
+  encodeBatchWithin,
   headerObjectsMax,
   plainRecordsOf,
   storedNameOf,

@@ -1,14 +1,15 @@
 // `quorate produce` sends one record per line, from a file or standard input. The first line that
 // fails ends the command, which then says what is stored and how to continue. record-line.ts
 // decides what a line means, and sending.ts sends it. timer.ts sends the one record of `--timer`.
+
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
 import type { Topic } from '@quorate/client'
 import { withoutMark } from '@quorate/node/text/encoding'
 import { counted } from '@quorate/node/text/units'
-import { maxBatchBytes, maxDecompressedBytes, QuorateError } from '@quorate/protocol'
-import { shellWord } from '@quorate/protocol/private'
+import { maxDecompressedBytes, QuorateError } from '@quorate/protocol'
+import { maxLargeBatchBytes, shellWord } from '@quorate/protocol/private'
 import { optionalWholeNumber } from '../common/arguments.ts'
 import { type CliCommand, collect } from '../common/command.ts'
 import { type ClientOptions, interruption, targetFlags, withClient } from '../common/connection.ts'
@@ -113,7 +114,7 @@ async function onlyRecord(
 ): Promise<LineRecord> {
   let only: LineRecord | undefined
   let number = 0
-  for await (const found of lines(withoutMark(stream), maxBatchBytes)) {
+  for await (const found of lines(withoutMark(stream), maxLargeBatchBytes)) {
     number += 1
     const record = read(inspected(found, number, notes), `line ${number}`)
     if (only !== undefined && record !== undefined)
@@ -176,7 +177,7 @@ async function runProduce(name: string, options: ProduceOptions): Promise<void> 
 }
 
 /** The longest line that `consume -o jsonl` prints. Escaping can triple the size of a record. */
-const exportedBytesMax = 3 * maxDecompressedBytes + maxBatchBytes
+const exportedBytesMax = 3 * maxDecompressedBytes + maxLargeBatchBytes
 
 interface Reading {
   readonly isJsonl: boolean
@@ -189,9 +190,9 @@ interface Reading {
 
 async function sendLines({ stream }: Input, reading: Reading): Promise<void> {
   const { firstLine, read, sending, notes, isJsonl } = reading
-  const objectBytesMax = isJsonl ? exportedBytesMax : maxBatchBytes
+  const objectBytesMax = isJsonl ? exportedBytesMax : maxLargeBatchBytes
   let number = 0
-  for await (const found of lines(withoutMark(stream), maxBatchBytes, objectBytesMax)) {
+  for await (const found of lines(withoutMark(stream), maxLargeBatchBytes, objectBytesMax)) {
     if (sending.failure !== undefined) return
     number += 1
     if (number < firstLine) continue

@@ -80,7 +80,8 @@ export interface TopicSettings {
   readonly minCompactionLag?: Duration
   /**
    * The size of the largest batch that the topic accepts, up to `'17MiB'`. Raise it to send records of more than
-   * 960 KiB. A record takes about 100 bytes more than its key, value and headers. Default: 1,048,588 bytes.
+   * 960 KiB. A record takes about 100 bytes more than its key, value and headers. A lower value than the default of
+   * 1,048,588 bytes applies only to Kafka producers.
    */
   readonly maxMessageBytes?: number
 }

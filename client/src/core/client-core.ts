@@ -1,6 +1,7 @@
 // The callback-based core of the client. It wires up connections, routing, the detection of unresponsive
 // leaders and API calls, and forwards their events to producers, readers and consumers. The same code runs on
 // real links (connect.ts) and on simulated ones (testing/).
+
 import type { QuorateError } from '@quorate/protocol'
 import type { RequestNode } from '@quorate/protocol/private'
 import type { CoreEnvironment } from './base/environment.ts'
@@ -8,6 +9,7 @@ import { type CallDone, type CallOptions, Calls } from './cluster/calls.ts'
 import { ClusterClock } from './cluster/cluster-clock.ts'
 import { Connections } from './cluster/connections.ts'
 import { NodeRequests } from './cluster/node-requests.ts'
+import { RecordSizes } from './cluster/record-sizes.ts'
 import { RouteTable } from './cluster/routing.ts'
 import { SilenceWatch } from './cluster/silence-watch.ts'
 import type { ConsumerCore } from './group/consumer-core.ts'
@@ -28,6 +30,7 @@ import {
 export class ClientCore {
   readonly environment: CoreEnvironment
   readonly clock: ClusterClock
+  readonly sizes: RecordSizes
   readonly placement: Placement
   readonly line: TransactSender
   /** Sends one request to a chosen node, without retries. */
@@ -78,7 +81,9 @@ export class ClientCore {
     const calls = new Calls(environment, connections)
     this.#nodeRequests = new NodeRequests(connections)
     this.clock = new ClusterClock(environment, connections, calls)
-    const parts = { environment, connections, routing, silence, calls, clock: this.clock }
+    this.sizes = new RecordSizes(calls)
+    const { clock, sizes } = this
+    const parts = { environment, connections, routing, silence, calls, clock, sizes }
     this.placement = new Placement(parts)
     this.line = new TransactSender(parts)
     this.#parts = { ...parts, placement: this.placement, line: this.line }

@@ -1,19 +1,19 @@
 // The `send` function that a transaction's callback gets. It validates and encodes each value immediately,
 // and collects the records until the callback ends. One refused record fails the whole transaction,
 // even if the program catches the error. core/transact/ commits the records.
+
 import type { Clock } from '@quorate/actors'
 import { heldLimits, QuorateError } from '@quorate/protocol'
-import {
-  cancellingDueMs,
-  sizeOf,
-  sizeRefusal,
-  timerKey,
-  timerName,
-} from '@quorate/protocol/private'
-import type { StandardSchemaV1 } from '@standard-schema/spec'
+import { cancellingDueMs, sizeOf, timerKey, timerName } from '@quorate/protocol/private'
 import { invalid, isGiven, shown } from '../common/arguments.ts'
 import type { Duration } from '../common/duration.ts'
 import { checkOptions, type KnownOptions, refuseUnknown } from '../common/options.ts'
+import {
+  impossibleSize,
+  isLargeRecord,
+  type RecordSizes,
+  topicSizeRefusal,
+} from '../core/cluster/record-sizes.ts'
 import { isDelayed, type TransactionRecord } from '../core/transact/shares.ts'
 import { transactLimits } from '../core/transact/transact-limits.ts'
 import { checkOneTopic, checkValid, isLater, type Topic } from '../records/topic.ts'
@@ -23,8 +23,8 @@ import { checkSentValue } from './value-check.ts'
 
 /**
  * Adds a record to a transaction. It only collects the record, so there is nothing to await. It throws
- * if the record is invalid or too large, and the whole transaction then fails, even if you catch the
- * error. After the callback has ended, it throws QUORATE_TRANSACTION_ENDED.
+ * if the record is invalid, and the whole transaction then fails, even if you catch the error. A record that is too
+ * large for its topic fails the transaction when the callback has ended. After the callback has ended, it throws QUORATE_TRANSACTION_ENDED.
  */
 export type TransactionalSend = <Input>(
   topic: Topic<Input, unknown>,
@@ -99,11 +99,12 @@ export class Collector {
   /** The spans of the sends, if tracing is on. The owner of the collector must end them. */
   readonly spans: TransactionSpans | undefined
   readonly #clock: Clock
+  readonly #sizes: RecordSizes
   readonly #records: TransactionRecord[] = []
   /** The delayed records. They join `#records` when the collector is closed, because their delays count from then. */
   #delayed: TransactionRecord[] | undefined
   #sizeBytes = 0
-  /** The pending validations of asynchronous schemas. Invariant: none of them rejects. */
+  /** The pending checks of asynchronous schemas and of large records. Invariant: none of them rejects. */
   #checks: PromiseLike<void>[] | undefined
   #failure: { readonly thrown: unknown } | undefined
   /**
@@ -114,9 +115,10 @@ export class Collector {
   /** The topic of the previous send. It is cached to avoid validating the same topic name on every send. */
   #checked: Topic<never, unknown> | undefined
 
-  constructor(clock: Clock, spans: TransactionSpans | undefined) {
+  constructor(clock: Clock, sizes: RecordSizes, spans: TransactionSpans | undefined) {
     this.spans = spans
     this.#clock = clock
+    this.#sizes = sizes
   }
 
   readonly send: TransactionalSend = (topic, value, options = noOptions) => {
@@ -147,7 +149,7 @@ export class Collector {
 
   /**
    * Closes the collector and returns its records, or throws the error of the first refused `send`. The
-   * result is a promise only if a schema validates asynchronously.
+   * result is a promise only if a schema validates asynchronously, or a topic's limit must be read.
    */
   end(): readonly TransactionRecord[] | Promise<readonly TransactionRecord[]> {
     this.close()
@@ -166,19 +168,21 @@ export class Collector {
     this.#checked = topic
     if (options !== noOptions) checkTransactional(options)
     const validation = topic.schema?.['~standard'].validate(value)
-    if (isLater(validation)) this.#checkLater(topic.name, validation)
+    if (isLater(validation))
+      this.#checkLater(Promise.resolve(validation).then((result) => checkValid(topic.name, result)))
     else checkValid(topic.name, validation)
     const nowMs = this.#clock.wallMs()
     const record = new EncodedRecord(topic, value, options, nowMs)
     checkSentValue(topic, value, record.value, validation, nowMs)
     const sizeBytes = sizeOf(record)
-    const tooLarge = sizeRefusal(sizeBytes)
+    const tooLarge = impossibleSize(sizeBytes)
     if (tooLarge !== undefined) throw tooLarge
     this.#sizeBytes += sizeBytes
     if (this.#sizeBytes > transactLimits.transactionBytes) {
       const detail = `a transaction can hold at most ${transactLimits.transactionBytes} bytes of records`
       throw new QuorateError('QUORATE_BATCH_TOO_LARGE', detail)
     }
+    if (isLargeRecord(sizeBytes)) this.#checkSize(topic.name, sizeBytes)
     this.spans?.add(record)
     if (isDelayed(record)) this.#addDelayed(record)
     else this.#records.push(record)
@@ -211,8 +215,21 @@ export class Collector {
     throw new QuorateError('QUORATE_BATCH_TOO_LARGE', detail)
   }
 
-  #checkLater(topic: string, validation: PromiseLike<StandardSchemaV1.Result<unknown>>): void {
-    const check = Promise.resolve(validation).then((result) => checkValid(topic, result))
+  #checkSize(topic: string, sizeBytes: number): void {
+    if (this.#sizes.knownLimit(topic, sizeBytes) !== undefined) return
+    const read = new Promise<number | QuorateError>((resolve) =>
+      this.#sizes.readLimit(topic, sizeBytes, resolve),
+    )
+    this.#checkLater(
+      read.then((limit) => {
+        const refusal =
+          typeof limit === 'number' ? topicSizeRefusal(topic, sizeBytes, limit) : limit
+        if (refusal !== undefined) throw refusal
+      }),
+    )
+  }
+
+  #checkLater(check: Promise<void>): void {
     this.#checks ??= []
     this.#checks.push(
       check.catch((thrown: unknown) => {

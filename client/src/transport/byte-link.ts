@@ -13,7 +13,7 @@ import {
   natsWriter,
   QuorateError,
 } from '@quorate/protocol'
-import { FabricError, kafkaLevel, maxFrameBytes } from '@quorate/protocol/private'
+import { FabricError, maxLargeFrameBytes, sizeLevel } from '@quorate/protocol/private'
 import {
   clusterIdIn,
   handshakeError,
@@ -70,8 +70,8 @@ const connectOptions = {
   no_responders: true,
   lang: 'quorate',
   name: 'quorate-client',
-  // This tells the node that the client reads snappy, lz4 and replies of up to `maxFrameBytes`.
-  quorate_level: kafkaLevel,
+  // This tells the node that the client reads snappy, lz4 and replies of up to `maxLargeFrameBytes`.
+  quorate_level: sizeLevel,
 }
 
 /**
@@ -304,7 +304,7 @@ class BytesLink implements ChunkLink {
           this.#fail(new Error(isPrivate ? 'unreadable bytes' : `unreadable bytes: ${text}`))
         },
       },
-      { maxPayloadBytes: maxFrameBytes, maxControlLineBytes: maxControlLineBytes * 4 },
+      { maxPayloadBytes: maxLargeFrameBytes, maxControlLineBytes: maxControlLineBytes * 4 },
     )
   }
 

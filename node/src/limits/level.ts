@@ -67,6 +67,8 @@ import { firstLevel } from '@quorate/protocol/private'
  *   A join and `review-settings` may have `protectsReplaced`. Cursor entries have resets that keep parked records and
  *   dead letters, a cursor has the set `unprotected`, and the requests between nodes for a reset say what it keeps.
  *   A reset among the survivors of compaction has `skippedMax`.
+ *   Record batches may be as large as `maxStoredLargeBytes`, and an item in a frame between nodes may have a 32-bit length.
+ *   The cuts of a sparse cursor include large records.
  *
  * Topic options name their own levels, in protocol/src/options/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

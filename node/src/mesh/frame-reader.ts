@@ -3,7 +3,7 @@
 // reference. Every read is checked against the bounds of the item and the frame. The CRC is verified only after the
 // last item, so the caller must read all items before it uses any. frame-writer.ts has the layout.
 import { type Chunks, crc32c, QuorateError, readUint64, viewOf } from '@quorate/protocol'
-import { frameCrcBytes, itemHeadBytes } from './frame-writer.ts'
+import { frameCrcBytes, itemHeadBytes, longItemMark, longLengthBytes } from './frame-writer.ts'
 
 export class FrameReader {
   /** The view from which to read the bytes that `head()` has just consumed. It is valid until the next read. */
@@ -46,7 +46,11 @@ export class FrameReader {
     }
     const position = this.#take(itemHeadBytes)
     const head = this.view.getUint32(position)
-    this.#itemRemaining = head & 0xff_ffff
+    this.#itemRemaining = head & longItemMark
+    if (this.#itemRemaining === longItemMark) {
+      const lengthPosition = this.#take(longLengthBytes)
+      this.#itemRemaining = this.view.getUint32(lengthPosition)
+    }
     if (this.#itemRemaining > this.#frameRemaining) throw damaged('item is longer than its frame')
     return head >>> 24
   }

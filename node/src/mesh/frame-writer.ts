@@ -5,13 +5,20 @@
 //
 //   frame = crc uint32 | item+                     at most max_payload of the peer
 //   item  = kind uint8 | length uint24 | body      length of the body; an item never spans frames
+//         | kind uint8 | 0xffffff | length uint32 | body      for a longer body, which has a large batch
 //   body  = head and payloads as the kind says     crc: CRC-32C of all but the payloads, in order
 import { type Chunks, crc32c, viewOf, writeUint64 } from '@quorate/protocol'
 
 export const frameCrcBytes = 4
 export const itemHeadBytes = 4
-/** The maximum size of an item's body, which is limited by the item's 24-bit length field. */
-export const itemBytesMax = 0xff_ffff
+/** The value of an item's 24-bit length field which says that the real length follows in 32 bits. */
+export const longItemMark = 0xff_ffff
+export const longLengthBytes = 4
+
+/** Returns the size that an item with this body has in a frame. */
+export function itemBytes(bodyBytes: number): number {
+  return itemHeadBytes + (bodyBytes >= longItemMark ? longLengthBytes : 0) + bodyBytes
+}
 
 /**
  * Payload pieces below this size are copied into the slab, which costs less than adding another
@@ -59,12 +66,11 @@ export class FrameWriter {
 
   /** Returns the size that the frame would have with one more item of this body size. */
   sizeWith(bodyBytes: number): number {
-    return Math.max(this.#frameBytes, frameCrcBytes) + itemHeadBytes + bodyBytes
+    return Math.max(this.#frameBytes, frameCrcBytes) + itemBytes(bodyBytes)
   }
 
   /** Starts an item. The caller must then add exactly `bodyBytes` bytes with `head()` and `payload()`. */
   begin(kind: number, bodyBytes: number): void {
-    if (bodyBytes > itemBytesMax) throw new Error(`item of ${bodyBytes} bytes`)
     if (this.#frameBytes === 0) {
       this.#crcPosition = this.#reserve(frameCrcBytes)
       this.#crcView = this.view
@@ -72,8 +78,9 @@ export class FrameWriter {
       this.#crc = 0
     }
     // Reserve before reading `this.view`, because reserving may switch to a new slab.
-    const position = this.#reserve(itemHeadBytes)
-    this.view.setUint32(position, kind * 0x100_0000 + bodyBytes)
+    const position = this.#reserve(itemBytes(bodyBytes) - bodyBytes)
+    this.view.setUint32(position, kind * 0x100_0000 + Math.min(bodyBytes, longItemMark))
+    if (bodyBytes >= longItemMark) this.view.setUint32(position + itemHeadBytes, bodyBytes)
     this.#items += 1
   }
 

@@ -1,6 +1,6 @@
 // The limits and timeouts of the links between nodes. It holds every mesh setting that matters to
 // an operator. The field comments generate a table in docs/reference/config.md.
-import { maxFrameBytes } from '@quorate/protocol/private'
+import { maxLargeFrameBytes } from '@quorate/protocol/private'
 import type { MeshChannel } from './handshake.ts'
 
 export interface MeshLimits {
@@ -72,7 +72,7 @@ export function limitsOfChannel(limits: MeshLimits, channel: MeshChannel): Chann
 }
 
 export const defaultMeshLimits: MeshLimits = {
-  frameBytesMax: maxFrameBytes,
+  frameBytesMax: maxLargeFrameBytes,
   controlQueueBytesMax: 4 * 1024 * 1024,
   bulkQueueBytesMax: 32 * 1024 * 1024,
   coreQueueBytesMax: 64 * 1024 * 1024,

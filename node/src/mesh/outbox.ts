@@ -4,11 +4,12 @@
 // comes after peer-link.ts and before network.ts.
 
 import { type Chunks, natsWriter, QuorateError } from '@quorate/protocol'
+import { maxFrameBytes } from '@quorate/protocol/private'
 import type { RaftMessage, ReplicaId } from '@quorate/raft'
 import type { NodeProbe } from '../observe/probes.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import { type PreparedItem, preparedBodyBytes, writePrepared } from './call-codec.ts'
-import { FrameWriter, frameCrcBytes, itemBytesMax, itemHeadBytes } from './frame-writer.ts'
+import { FrameWriter, frameCrcBytes, itemBytes } from './frame-writer.ts'
 import { ItemKind } from './item-kind.ts'
 import type { LinkCounters } from './metrics.ts'
 import type { NetworkLink } from './network.ts'
@@ -58,9 +59,7 @@ export class Outbox {
   /** Starts accepting items. `peerPayloadBytesMax` is the maximum message size that the peer accepts. */
   open(link: NetworkLink, peerPayloadBytesMax: number): void {
     this.#link = link
-    const { frameBytesMax } = this.#options
-    const largest = itemBytesMax + itemHeadBytes + frameCrcBytes
-    this.#frameBytesMax = Math.min(frameBytesMax, peerPayloadBytesMax, largest)
+    this.#frameBytesMax = Math.min(this.#options.frameBytesMax, peerPayloadBytesMax)
   }
 
   /** Keeps all further frames back until `release` is called. They count towards the limit of the queue. */
@@ -164,16 +163,20 @@ export class Outbox {
       counters.droppedDown += 1
       return 'down'
     }
-    if (bodyBytes + itemHeadBytes + frameCrcBytes > this.#frameBytesMax) {
+    if (itemBytes(bodyBytes) + frameCrcBytes > this.#frameBytesMax) {
       counters.droppedLarge += 1
       return 'too-large'
     }
     return undefined
   }
 
-  /** Sends the current frame if the item does not fit into it. */
+  /**
+   * Sends the current frame if the item does not fit into it. Only a frame with a single item exceeds `maxFrameBytes`,
+   * because the peer can use none of a frame's items until all have arrived.
+   */
   #makeRoom(bodyBytes: number): void {
-    const isFrameFull = this.#writer.sizeWith(bodyBytes) > this.#frameBytesMax
+    const sharedBytesMax = Math.min(this.#frameBytesMax, maxFrameBytes)
+    const isFrameFull = this.#writer.sizeWith(bodyBytes) > sharedBytesMax
     if (isFrameFull || this.#options.probe.provoke('mesh.frame-small')) this.flush()
   }
 }

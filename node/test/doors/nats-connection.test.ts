@@ -508,6 +508,39 @@ describe('requests at the NATS door', () => {
     expect(door.door.requestsInWork).toEqual({ count: 0, bytes: 0 })
   })
 
+  test('above max_payload are read only within the memory for requests, and only from a current client', () => {
+    const pending: WireRequest[] = []
+    const door = new MemoryDoor({
+      api: (request) => pending.push(request),
+      limits: { maxPayloadBytes: 100, requestBytesMax: 1000 },
+    })
+    const saying = (level: number, text: string) => {
+      const link = door.link()
+      link.say(`CONNECT {"headers":true,"quorate_level":${level}}\r\nSUB inbox 1\r\n${text}`)
+      return link
+    }
+    const violation = 'Maximum Payload Violation'
+    expect(saying(7, 'PUB $Q.1.write inbox 500\r\n').heard()).toContain(violation)
+    expect(saying(8, 'PUB chat 500\r\n').heard()).toContain(violation)
+    expect(saying(8, 'PUB $Q.1.write inbox 20000000\r\n').heard()).toContain(violation)
+
+    const stalled = saying(8, 'PUB $Q.1.write inbox 500\r\nx')
+    expect(door.door.requestsInWork.bytes).toBe(500)
+    const request = (size: number) => `PUB $Q.1.write inbox ${size}\r\n${'x'.repeat(size)}\r\n`
+    const other = saying(8, '')
+    for (const character of request(500)) other.say(character)
+    expect(other.heard()).toContain('q-error: QUORATE_OVERLOADED\r\n')
+    expect(pending).toEqual([])
+
+    door.pass(31_000)
+    expect([stalled.ended, other.ended]).toEqual([true, false])
+    // An idle node takes even a request that exceeds its whole limit.
+    other.say(request(1200))
+    expect(pending).toHaveLength(1)
+    pending[0]!.respond(jsonReply({}))
+    expect(door.door.requestsInWork).toEqual({ count: 0, bytes: 0 })
+  })
+
   test('that send no records have a small reserve when producers have reached the limit', () => {
     const pending: WireRequest[] = []
     const door = new MemoryDoor({

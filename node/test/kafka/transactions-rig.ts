@@ -1,7 +1,8 @@
 // A transactional Kafka producer that sends single requests to a simulated cluster, and never retries.
 
-import { type Chunks, chunksOf, encodeBatch } from '@quorate/protocol'
+import { type Chunks, chunksOf } from '@quorate/protocol'
 import type { KafkaProducer, KafkaProducerId } from '@quorate/protocol/private'
+import { encodeBatchWithin, maxLargeBatchBytes } from '@quorate/protocol/private'
 import { expect } from 'vitest'
 import type { TestCluster } from '../node/cluster.ts'
 import { withAttributes } from './batches.ts'
@@ -21,7 +22,11 @@ export function transactionalBatch(
     const [key, value] = typeof each === 'string' ? [null, each] : each
     return { key: bytesOf(key), value: bytesOf(value), timestampMs: 1 }
   })
-  const batch = encodeBatch(records, { producerId, producerEpoch, baseSequence })
+  const batch = encodeBatchWithin(
+    records,
+    { producerId, producerEpoch, baseSequence },
+    maxLargeBatchBytes,
+  )
   return chunksOf(withAttributes(new Uint8Array(batch), 0x10))
 }
 

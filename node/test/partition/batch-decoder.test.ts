@@ -49,6 +49,15 @@ test.each(['gzip', 'zstd'] as const)(
   },
 )
 
+test('an uncompressed batch waits for its turn only if it has several MiB of small records', async () => {
+  const batchOf = (records: number) =>
+    kafkaBatch(Array(records).fill({ value: new Uint8Array(3_000_000 / records) }))
+  expect(decoder.atOnce(chunksOf(batchOf(1)))).toMatchObject({ baseOffset: 0 })
+  const many = batchOf(300)
+  expect(decoder.atOnce(chunksOf(many))).toBe('large')
+  expect((await decoded(many))?.recordAt(299).value).toHaveLength(10_000)
+})
+
 test('tasks that wait for the same large batch share one decoding', async () => {
   const batchOf = (key: number): Uint8Array => {
     const record = { ...empty, key: Uint8Array.of(key), value: new Uint8Array(3_000_000) }

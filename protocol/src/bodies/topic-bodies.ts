@@ -92,6 +92,11 @@ const routeRequestFields = {
    * A partition that the client needs. If the node does not know it, the node catches up with the metadata log first.
    */
   partition: optional(refined(count, { ignoreInvalid: true, checkSpelling: false })),
+  /**
+   * The size of a large batch that the client is about to send. If the topic's limit is lower, the node catches up with
+   * the metadata log first.
+   */
+  batchBytes: optional(refined(count, { ignoreInvalid: true, checkSpelling: false })),
 }
 export interface RouteRequest extends Shape<typeof routeRequestFields> {}
 export const routeRequest = request<RouteRequest>(routeRequestFields, 'RouteRequest')
@@ -111,6 +116,8 @@ const routeFields = {
   topicId: count,
   partitions: list(object<RoutePartition>(routePartitionFields)),
   ...countsFields,
+  /** The size of the largest batch that this client may send. It is absent unless the topic allows large records. */
+  maxMessageBytes: optional(count),
   /** Lists all nodes of the cluster, including those that have no replica of this topic. */
   nodes: nodeAddresses,
 }

@@ -29,14 +29,26 @@ export const maxKafkaBatchBytes: number = 1_048_588
  */
 export const maxLargeBatchBytes: number = 17 * 1024 * 1024
 
-/** The maximum size of any stored batch. Only the dead letter of a Kafka producer's record can be this large. */
+/**
+ * The maximum size of a stored batch at feature level 7, which only the dead letter of a Kafka producer's record
+ * reaches. A batch above this size is called large.
+ */
 export const maxStoredBatchBytes: number = maxKafkaBatchBytes + letterHeadersBytes
 
+/** The maximum size of any stored batch. Only the dead letter of a large record can reach it. */
+export const maxStoredLargeBytes: number = maxLargeBatchBytes + letterHeadersBytes
+
 /**
- * The maximum size of a message that carries stored batches: a frame between nodes, or a reply to a client that has
- * announced feature level 7. No other client gets more than `maxPayloadBytes`.
+ * The maximum size of a message that carries stored batches, unless one of them is large: a frame between nodes, or a
+ * reply to a client that has announced feature level 7. Older clients get at most `maxPayloadBytes`.
  */
 export const maxFrameBytes: number = 1152 * 1024
+
+/**
+ * The maximum size of a message that carries a large batch: a frame between nodes, or a request or reply of a client
+ * that has announced feature level 8.
+ */
+export const maxLargeFrameBytes: number = maxLargeBatchBytes + maxFrameBytes
 
 /**
  * The maximum number of records in one batch. It matters only for compressed batches, because the limits on

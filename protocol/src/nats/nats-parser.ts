@@ -45,6 +45,11 @@ interface EventsOfBoth {
 export interface NatsServerEvents extends EventsOfBoth {
   connect(options: Record<string, unknown>): void
   pub(message: NatsMessage): void
+  /**
+   * Decides about a message above `maxPayloadBytes` before its payload is read. With `skip`, the payload is discarded,
+   * and `pub` gets the message without it. With undefined, the size is a protocol error.
+   */
+  oversized?(subject: string, byteLength: number): 'read' | 'skip' | undefined
   sub(subject: string, queue: string | undefined, sid: string): void
   unsub(sid: string, max: number | undefined): void
 }
@@ -84,6 +89,8 @@ export class NatsParser {
   #payloadBytes = -1
   /** The size of the header block, or -1 if the message has none. */
   #headerBytes = -1
+  /** The number of payload bytes that are still to be discarded. */
+  #skippedBytes = 0
   /** How many bytes of the CR LF after the payload have arrived. */
   #lineEndBytes = 0
   #subject = ''
@@ -271,12 +278,15 @@ export class NatsParser {
     const headerBytes = hasHeaders ? line.number(count - 2) : -1
     if (headerBytes > size) line.malformed = true
     if (this.#lineIsMalformed('a message')) return
-    if (size > this.#limits.maxPayloadBytes) {
+    const way =
+      size > this.#limits.maxPayloadBytes ? this.#server?.oversized?.(this.#subject, size) : 'read'
+    if (way === undefined) {
       this.#fail('max-payload', `${size} of ${this.#limits.maxPayloadBytes} bytes`)
       return
     }
-    this.#headerBytes = headerBytes
-    this.#payloadBytes = size
+    this.#headerBytes = way === 'skip' ? -1 : headerBytes
+    this.#payloadBytes = way === 'skip' ? 0 : size
+    this.#skippedBytes = size - this.#payloadBytes
     this.#lineEndBytes = 0
   }
 
@@ -301,6 +311,11 @@ export class NatsParser {
   }
 
   #readPayload(chunk: Uint8Array, start: number): number {
+    if (this.#skippedBytes > 0) {
+      const skipped = Math.min(this.#skippedBytes, chunk.length - start)
+      this.#skippedBytes -= skipped
+      return start + skipped
+    }
     let position = start
     const missing = this.#payloadBytes - this.#payload.byteLength
     if (missing > 0) {

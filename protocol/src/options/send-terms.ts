@@ -81,8 +81,12 @@ export function sizeOf(record: RecordInput & { readonly terms?: SendTerms | unde
   return recordByteLength(record) + (ttlMs === undefined ? 0 : expiryHeaderBytes)
 }
 
-export function sizeRefusal(sizeBytes: number): QuorateError | undefined {
-  const most = maxBatchBytes - batchHeaderBytes
+/** Returns an error if a record of this size does not fit into a batch of `bytesMax`. */
+export function sizeRefusal(
+  sizeBytes: number,
+  bytesMax: number = maxBatchBytes,
+): QuorateError | undefined {
+  const most = bytesMax - batchHeaderBytes
   if (sizeBytes <= most) return undefined
   return new QuorateError(
     'QUORATE_RECORD_TOO_LARGE',

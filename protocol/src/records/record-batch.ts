@@ -21,7 +21,7 @@ import {
   maxBatchRecords,
   maxKafkaBatchBytes,
   maxLetterBatchBytes,
-  maxStoredBatchBytes,
+  maxStoredLargeBytes,
 } from '../common/limits.ts'
 import { compressionOfNumber, type StoredCompression } from '../compression/compression.ts'
 import { isLz77Format } from '../compression/lz77/decode.ts'
@@ -150,26 +150,36 @@ function int64(view: DataView, position: number): number {
  * Kafka producers.
  */
 export function validateBatch(bytes: Chunks | Uint8Array, isOfNode = false): BatchHeader {
-  if (isOfNode) return checkBatch(bytes, readBatchHeader(bytes), maxStoredBatchBytes)
+  if (isOfNode) return checkBatch(bytes, readBatchHeader(bytes), maxStoredLargeBytes)
+  return validateNativeBatch(bytes, maxBatchBytes)
+}
+
+/** Works like `validateBatch` for a batch of the client library, whose topic accepts up to `bytesMax` bytes. */
+export function validateNativeBatch(bytes: Chunks | Uint8Array, bytesMax: number): BatchHeader {
   const header = readProducedHeader(bytes)
   if (isLz77Format(header.compression)) {
     const detail = `${header.compression} compression; use gzip or zstd`
     throw new QuorateError('QUORATE_UNSUPPORTED', detail)
   }
-  return checkBatch(bytes, header, maxBatchBytes)
+  return checkBatch(bytes, header, bytesMax)
 }
 
 /**
- * Works like `validateBatch` for a Kafka producer, which may use every compression and `maxKafkaBatchBytes`. It also
- * validates the records of an uncompressed batch. Throws QUORATE_BATCH_TOO_LARGE or QUORATE_CORRUPT_BATCH. Do not rely
- * on `maxTimestampMs`, which some producers leave at -1.
+ * Works like `validateBatch` for a Kafka producer, which may use every compression. It also validates the records of an
+ * uncompressed batch of up to `maxKafkaBatchBytes`. The caller must check those of other batches, which can take long.
+ * Throws QUORATE_BATCH_TOO_LARGE or QUORATE_CORRUPT_BATCH. Do not rely on `maxTimestampMs`, which some producers leave
+ * at -1.
  */
-export function validateKafkaBatch(batch: Chunks, isTransactional = false): BatchHeader {
+export function validateKafkaBatch(
+  batch: Chunks,
+  isTransactional = false,
+  bytesMax: number = maxKafkaBatchBytes,
+): BatchHeader {
   const flags = isTransactional ? transactionalFlag : 0
-  const header = checkBatch(batch, readProducedHeader(batch), maxKafkaBatchBytes, flags)
+  const header = checkBatch(batch, readProducedHeader(batch), bytesMax, flags)
   if (isTransactional && ((header.attributes & flags) === 0 || header.producerId < 0))
     throw corrupt('a request with a transactional id has a batch that is not transactional')
-  if (header.compression === 'none') {
+  if (header.compression === 'none' && header.byteLength <= maxKafkaBatchBytes) {
     const records = new RecordIndex(header, joinTemporarily(batch).subarray(batchHeaderBytes))
     while (!records.step());
   }

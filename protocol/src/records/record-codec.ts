@@ -21,7 +21,7 @@ import {
   maxBatchBytes,
   maxBatchRecords,
   maxDecompressedBytes,
-  maxStoredBatchBytes,
+  maxStoredLargeBytes,
 } from '../common/limits.ts'
 import {
   type Compression,
@@ -86,6 +86,16 @@ const noHeaders: readonly RecordHeader[] = []
  * QUORATE_INVALID_ARGUMENT for values that the format cannot represent.
  */
 export function encodeBatch(records: readonly RecordInput[], fields: BatchFields): Uint8Array {
+  const bytesMax = holdsLetters(fields) ? maxStoredLargeBytes : maxBatchBytes
+  return encodeBatchWithin(records, fields, bytesMax)
+}
+
+/** Works like `encodeBatch`, for a topic that accepts batches of up to `bytesMax` bytes. */
+export function encodeBatchWithin(
+  records: readonly RecordInput[],
+  fields: BatchFields,
+  bytesMax: number,
+): Uint8Array {
   checkFields(records, fields)
   const baseTimestampMs = records[0]!.timestampMs
   const bodyLengths = new Array<number>(records.length)
@@ -100,7 +110,6 @@ export function encodeBatch(records: readonly RecordInput[], fields: BatchFields
     recordBytes += varintByteLength(length) + length
   }
   const compression = fields.compression ?? 'none'
-  const bytesMax = holdsLetters(fields) ? maxStoredBatchBytes : maxBatchBytes
   const plainBytesMax = compression === 'none' ? bytesMax : maxDecompressedBytes
   checkSize(records, batchHeaderBytes + recordBytes, plainBytesMax)
 

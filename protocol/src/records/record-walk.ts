@@ -2,7 +2,7 @@
 // by one.
 import { type Chunks, joinChunks, sliceChunks } from '../bytes/chunks.ts'
 import { skipField, VarintReader } from '../bytes/varint.ts'
-import { maxStoredBatchBytes } from '../common/limits.ts'
+import { maxBatchBytes, maxStoredBatchBytes, maxStoredLargeBytes } from '../common/limits.ts'
 import { decompress } from '../compression/compression.ts'
 import { neverMs } from './expiry.ts'
 import {
@@ -67,14 +67,25 @@ export class WalkedBatch {
     return this.positionOf(offset + 1) - this.positionOf(offset)
   }
 
-  /** Returns true if the decompressed record is too large to be delivered to a group. */
+  /** Returns true if the decompressed record is too large for a group, unless its topic allows large records. */
   isTooLarge(offset: number): boolean {
     return this.byteLengthOf(offset) > this.#recordBytesMax
   }
 
-  /** Returns false if the decompressed record is larger than any stored batch, so that no dead letter can hold it. */
+  /**
+   * Returns false if the decompressed record can be neither delivered nor copied into a dead letter, whatever its topic
+   * allows. Only the key and the value of a record may be large, because reading millions of headers would stall a node.
+   */
   isCopyable(offset: number): boolean {
-    return this.byteLengthOf(offset) <= maxStoredBatchBytes
+    const byteLength = this.byteLengthOf(offset)
+    if (byteLength <= maxStoredBatchBytes) return true
+    return byteLength <= maxStoredLargeBytes && this.headerBytesOf(offset) <= maxBatchBytes
+  }
+
+  /** Returns the size of a record without its key and value. */
+  headerBytesOf(offset: number): number {
+    const { key, value } = this.recordAt(offset, 0)
+    return this.byteLengthOf(offset) - (key?.length ?? 0) - (value?.length ?? 0)
   }
 
   /**

@@ -2,11 +2,15 @@
 import {
   type BatchFields,
   type Compression,
-  encodeBatch,
   QuorateError,
   type RecordHeader,
 } from '@quorate/protocol'
-import { type CopiedRecord, type SendTerms, sizeRefusal } from '@quorate/protocol/private'
+import {
+  type CopiedRecord,
+  encodeBatchWithin,
+  type SendTerms,
+  sizeRefusal,
+} from '@quorate/protocol/private'
 
 export interface OutgoingRecord extends CopiedRecord {
   readonly topic: string
@@ -32,13 +36,18 @@ export function needsOwnBatch({ isCopy, timestampMs }: CopiedRecord, sizeBytes: 
 /**
  * Encodes a batch. Incompressible data can grow beyond the size limit when compressed, and is then left uncompressed. A
  * copy that is too large without compression is compressed, with gzip if that is enough, because every client can read it.
+ * `bytesMax` is the size of the largest batch that the topic accepts.
  */
-export function encodeToFit(records: readonly CopiedRecord[], fields: BatchFields): Uint8Array {
+export function encodeToFit(
+  records: readonly CopiedRecord[],
+  fields: BatchFields,
+  bytesMax: number,
+): Uint8Array {
   let others: Compression[] = fields.compression === 'none' ? [] : ['none']
   if (records.length === 1 && records[0]!.isCopy) others = [...others, 'gzip', 'zstd']
   for (let attempt = fields; ; ) {
     try {
-      return encodeBatch(records, attempt)
+      return encodeBatchWithin(records, attempt, bytesMax)
     } catch (error) {
       const compression = others.shift()
       if (compression === undefined || !(error instanceof QuorateError)) throw error

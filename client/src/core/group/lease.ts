@@ -1,6 +1,7 @@
 // Defines the linked structure that says which records a consumer holds. A `TopicMember` has a `LeaseRun` for each
 // leased key, a run has a `Lease` for each record, and a `Work` is one handler call. prefetch-buffer.ts manages their
 // state. Once a record is acknowledged, failed or given back, its `Lease` also describes the settlement for the node.
+
 import {
   type Credit,
   type JoinedTopic,
@@ -17,6 +18,7 @@ import {
 } from '@quorate/protocol'
 import type { ProcessSpan, Tracing } from '../../tracing/tracing.ts'
 import { type Linked, LinkedList } from '../base/linked-list.ts'
+import type { RecordSizes } from '../cluster/record-sizes.ts'
 import type { TransactionRecord } from '../transact/shares.ts'
 import type { EndedRuns } from './ended-runs.ts'
 
@@ -157,6 +159,7 @@ export function idsOf(works: Iterable<Pick<Work, 'leases'>>): string {
 export interface MemberOwner {
   /** Traces the records that a handler sends. */
   readonly tracing: Tracing | undefined
+  readonly sizes: RecordSizes
   describe(): Omit<SessionMember, 'member' | 'topicId' | 'groupId' | 'revision'>
   report(nowMs: number): MemberReport | undefined
   /** Called when a record's failed attempt is queued to be reported to the node. */

@@ -62,6 +62,10 @@ export function formNext(
     lane.numbering = { producerId, epoch: 0, nextSequence: 0 }
   }
   const { entries } = lane.queue[0] ?? lane.open!
+  if (entries[0]!.batchBytesMax === undefined) {
+    lane.lastError = new Error('no node has reported whether the topic allows large records')
+    return undefined
+  }
   let moment: Moment | undefined
   if (entries.some(hasTerms)) {
     const clusterMs = entries.some(expires) ? clock.nowMs() : clock.roughMs()
@@ -152,7 +156,9 @@ function formBatch(
   const records = (): RecordInput[] =>
     entries.map((entry) => (moment ? timed(entry, moment) : entry).record)
   const isBundle = moment !== undefined && entries.some(needsBundle)
-  const bytes = isBundle ? bundleBytes(entries, fields, moment) : encodeToFit(records(), fields)
+  const bytes = isBundle
+    ? bundleBytes(entries, fields, moment)
+    : encodeToFit(records(), fields, entries[0]!.batchBytesMax!)
   for (const entry of entries) entry.state = 'sent'
   return {
     topicId: lane.topicId,

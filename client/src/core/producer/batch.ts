@@ -28,6 +28,8 @@ export interface Entry {
   readonly sizeBytes: number
   /** When `send` was called, for a record with a time to live. It is 0 for other records. */
   readonly calledMs: number
+  /** The size of the largest batch that may hold the record. For a large record, it is undefined until the topic's limit is known. */
+  batchBytesMax: number | undefined
   deadlineMs: number
   /** A `waiting` or `queued` record can still be cancelled. A `sent` record is part of an encoded batch. */
   state: 'waiting' | 'queued' | 'sent' | 'settled'

@@ -8,14 +8,18 @@ import {
   batchHeaderBytes,
   type Compression,
   chunksOf,
-  encodeBatch,
   encodeBundle,
   heldLimits,
   joinChunks,
   QuorateError,
   type RecordInput,
 } from '@quorate/protocol'
-import { delayedBundleBytesMax, noProducer, refusalText } from '@quorate/protocol/private'
+import {
+  delayedBundleBytesMax,
+  encodeBatchWithin,
+  noProducer,
+  refusalText,
+} from '@quorate/protocol/private'
 import { encodeToFit } from '../base/outgoing-record.ts'
 import type { TargetPartition } from '../transact/sender.ts'
 import { type Entry, type Gathering, type Moment, timed } from './batch.ts'
@@ -58,17 +62,17 @@ export function bundleBytes(
     const { record, delay } = timed(entry, moment)
     const { idempotency, timer, recurrence } = entry.record.terms ?? {}
     // The leader decodes a schedule's record at each tick, and accepts it only uncompressed.
-    const batch = chunksOf(batchOf(record, recurrence ? 'none' : compression))
+    const batch = chunksOf(batchOf(record, recurrence ? 'none' : compression, entry.batchBytesMax!))
     return { batch, delay, idempotency, timer, recurrence }
   })
   return joinChunks(encodeBundle({ ...sequence, records }))
 }
 
 /** Encodes one record as a batch. The result never exceeds the uncompressed size, which `fitsBundle` relies on. */
-function batchOf(record: RecordInput, compression: Compression): Uint8Array {
-  const plain = encodeBatch([record], noProducer)
+function batchOf(record: RecordInput, compression: Compression, bytesMax: number): Uint8Array {
+  const plain = encodeBatchWithin([record], noProducer, bytesMax)
   if (compression === 'none' || plain.byteLength < compressedBytesMin) return plain
-  const compressed = encodeToFit([record], { ...noProducer, compression })
+  const compressed = encodeToFit([record], { ...noProducer, compression }, bytesMax)
   return compressed.byteLength < plain.byteLength ? compressed : plain
 }
 

@@ -2,6 +2,7 @@
 // formed when its lane (the queue of one partition) is ready to send, and all batches for one node go into as
 // few requests as possible. After a retriable refusal, a timeout or a change of leader, the same batch is
 // sent again. A failed batch gets the outcome `not-applied` only if it is certain that no attempt was stored.
+
 import type { Clock } from '@quorate/actors'
 import {
   apiSubject,
@@ -16,6 +17,7 @@ import {
   QuorateError,
   type WriteResult,
 } from '@quorate/protocol'
+import { writeTimeoutOf } from '../../common/limits.ts'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
 import type { ClockGate } from '../cluster/cluster-clock.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
@@ -229,7 +231,7 @@ export class Delivery {
       }),
     )
     const isHasty = environment.probe.provoke('client.write-timeout-early')
-    const timeoutMs = isHasty ? limits.silenceMs : limits.writeTimeoutMs
+    const timeoutMs = isHasty ? limits.silenceMs : writeTimeoutOf(limits, payload.byteLength)
     connections.request(address, writeSubject, payload, timeoutMs, (failure, reply) => {
       this.#completed(attempt, failure, reply)
     })

@@ -1,8 +1,14 @@
 // The callback-based core of one idempotent producer. It admits records within the buffer limit, chooses
 // their partitions, queues them in lanes (one per partition) and enforces the delivery deadline. Once per
 // event loop iteration, it passes the lanes that may have something to send to delivery.ts.
+
 import type { Random } from '@quorate/actors'
-import { type Compression, type PartitionName, QuorateError } from '@quorate/protocol'
+import {
+  type Compression,
+  maxBatchBytes,
+  type PartitionName,
+  QuorateError,
+} from '@quorate/protocol'
 import { partitionForIdempotency, sizeOf, sizeRefusal } from '@quorate/protocol/private'
 import { durationText } from '../../common/duration.ts'
 import type { ClientLimits } from '../../common/limits.ts'
@@ -11,6 +17,7 @@ import { RetryBackoff } from '../base/backoff.ts'
 import { Queue } from '../base/queue.ts'
 import { ClockGate } from '../cluster/cluster-clock.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
+import { impossibleSize, isLargeRecord, topicSizeRefusal } from '../cluster/record-sizes.ts'
 import { withNeededRight } from '../cluster/reply.ts'
 import { keyPartition, type TopicRoute } from '../cluster/routing.ts'
 import type { TransactionParts } from '../transact/transaction.ts'
@@ -124,10 +131,50 @@ export class ProducerCore {
     const group = this.#spans.current
     group.unsettled += 1
     const calledMs = record.terms?.ttlMs === undefined ? 0 : host.monotonicMs()
-    const entry: Entry = { record, sizeBytes, calledMs, deadlineMs: 0, state: 'waiting', group }
+    const batchBytesMax = isLargeRecord(sizeBytes)
+      ? this.#parts.sizes.knownLimit(record.topic, sizeBytes)
+      : maxBatchBytes
+    const entry: Entry = {
+      record,
+      sizeBytes,
+      calledMs,
+      batchBytesMax,
+      deadlineMs: 0,
+      state: 'waiting',
+      group,
+    }
+    if (batchBytesMax === undefined) this.#checkSize(entry)
     if (this.#waiting.length > 0 || !this.#space.fits(sizeBytes)) this.#wait(entry)
     else this.#admit(entry)
     return entry
+  }
+
+  /** Finds out whether the topic allows a large record. Until then the record waits in its lane, which keeps the order. */
+  #checkSize(entry: Entry): void {
+    const { record, sizeBytes } = entry
+    this.#parts.sizes.readLimit(record.topic, sizeBytes, (limit) => {
+      if (entry.state === 'settled') return
+      if (typeof limit === 'number') {
+        const refusal = isCompressedToFit(record)
+          ? undefined
+          : topicSizeRefusal(record.topic, sizeBytes, limit)
+        if (refusal === undefined) entry.batchBytesMax = limit
+        else this.#refuse(entry, refusal)
+      } else if (limit.retriable) this.#checkSize(entry)
+      else this.#refuse(entry, withNeededRight(limit, 'produce', record.topic))
+      this.wakeAll()
+    })
+  }
+
+  /** Fails a record that is not part of a batch yet. */
+  #refuse(entry: Entry, error: QuorateError): void {
+    this.#remove(entry)
+    this.#settle([entry], error, -1, -1)
+  }
+
+  #remove(entry: Entry): void {
+    if (entry.state === 'waiting') this.#waiting.remove(entry)
+    else this.#topics.get(entry.record.topic)?.remove(entry)
   }
 
   /** Queues a send that does not fit into the buffer. The queue has no byte limit, so this warns once if it grows large. */
@@ -151,8 +198,7 @@ export class ProducerCore {
    */
   cancel(entry: Entry): boolean {
     if (entry.state === 'sent' || entry.state === 'settled') return false
-    if (entry.state === 'waiting') this.#waiting.remove(entry)
-    else this.#topics.get(entry.record.topic)?.remove(entry)
+    this.#remove(entry)
     this.#release([entry])
     this.#afterRelease()
     return true
@@ -601,15 +647,20 @@ function obstacleOf(lane: Lane, { routing, connections }: CoreParts): Error {
   return lane.lastError ?? new Error(`the leader at ${address} did not answer`)
 }
 
+/** Whether a copy fits is known only once it has been compressed. Bundles count records by their full size. */
+function isCompressedToFit({ isCopy, terms }: PendingRecord): boolean {
+  return isCopy === true && terms === undefined
+}
+
 function sendRefusal(
-  { isCopy, terms }: PendingRecord,
+  record: PendingRecord,
   sizeBytes: number,
   waiting: number,
   { waitingSends }: ClientLimits,
 ): QuorateError | undefined {
-  // Whether a copy fits is known only once it has been compressed. Bundles count records by their full size.
-  const tooLarge = isCopy && terms === undefined ? undefined : sizeRefusal(sizeBytes)
-  if (tooLarge !== undefined) return tooLarge
+  // A leader keeps the record of a schedule in memory, so that record cannot be large.
+  const tooLarge = record.terms?.recurrence ? sizeRefusal(sizeBytes) : impossibleSize(sizeBytes)
+  if (tooLarge !== undefined && !isCompressedToFit(record)) return tooLarge
   if (waiting < waitingSends) return undefined
   return new QuorateError(
     'QUORATE_OVERLOADED',

@@ -1,9 +1,11 @@
 // Queues the transactions of one producer. Each begins when there is buffer space for its records,
 // and is sent only after the producer's earlier sends to the same partitions.
+
 import { type Compression, QuorateError, recordByteLength } from '@quorate/protocol'
 import type { CoreEnvironment } from '../base/environment.ts'
 import { Queue } from '../base/queue.ts'
 import { Waiters } from '../base/waiters.ts'
+import type { RecordSizes } from '../cluster/record-sizes.ts'
 import type { TargetPartition } from '../transact/sender.ts'
 import type { PartitionShare, TransactionRecord } from '../transact/shares.ts'
 import {
@@ -30,6 +32,7 @@ export interface Queued {
 
 export class TransactionQueue {
   readonly environment: CoreEnvironment
+  readonly sizes: RecordSizes
   readonly #parts: TransactionParts
   readonly #sends: EarlierSends
   readonly #compression: Compression
@@ -47,6 +50,7 @@ export class TransactionQueue {
     sends: EarlierSends,
   ) {
     this.environment = parts.environment
+    this.sizes = parts.sizes
     this.#parts = parts
     this.#sends = sends
     this.#compression = settings.compression

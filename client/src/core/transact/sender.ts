@@ -2,6 +2,7 @@
 // operation ends with the leader's verdict, a permanent refusal or a timeout. Some operations are slow, because
 // the leader answers them only when held records have become readable. They are sent in separate requests, so
 // that they do not delay the replies to the others.
+
 import {
   apiSubject,
   carriedBy,
@@ -18,6 +19,7 @@ import {
   type TransactReply,
   type Verdict,
 } from '@quorate/protocol'
+import { writeTimeoutOf } from '../../common/limits.ts'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
 import { Alarm } from '../base/alarm.ts'
 import { RetryBackoff } from '../base/backoff.ts'
@@ -384,7 +386,9 @@ class TransactLane {
     const usefulMs = submissions.map((each) =>
       Math.min(each.attemptMs, Math.ceil(each.untilMs - sentMs)),
     )
-    const timeoutMs = isHasty ? limits.silenceMs : Math.max(limits.writeTimeoutMs, ...usefulMs)
+    const timeoutMs = isHasty
+      ? limits.silenceMs
+      : Math.max(writeTimeoutOf(limits, payload.byteLength), ...usefulMs)
     connections.request(address, apiSubject('transact'), payload, timeoutMs, (failure, message) => {
       silence.forget(request)
       if (failure === 'timeout') {

@@ -1,6 +1,7 @@
 // Divides the records of a transaction among their partitions and encodes them. An explicit partition or a key
 // is treated as in `send`. A topic's other records all go to one partition, because each additional partition
 // costs two more writes.
+
 import {
   batchHeaderBytes,
   type Chunks,
@@ -13,9 +14,10 @@ import {
   partitionForKey,
   recordByteLength,
 } from '@quorate/protocol'
-import { invalid, noProducer, tagBatch } from '@quorate/protocol/private'
+import { invalid, maxLargeBatchBytes, noProducer, tagBatch } from '@quorate/protocol/private'
 import { encodeToFit, type OutgoingRecord } from '../base/outgoing-record.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
+import { isLargeRecord } from '../cluster/record-sizes.ts'
 import { keyPartition, type TopicRoute } from '../cluster/routing.ts'
 import type { TargetPartition } from './sender.ts'
 
@@ -141,7 +143,13 @@ function encode(share: PartitionShare, compression: Compression): void {
 }
 
 function encodePart(records: readonly TransactionRecord[], compression: Compression): Uint8Array {
-  const batch = encodeToFit(records, { ...noProducer, compression })
+  // The collector has checked a large record against the limit of its topic.
+  const isLarge = records.length === 1 && isLargeRecord(recordByteLength(records[0]!))
+  const batch = encodeToFit(
+    records,
+    { ...noProducer, compression },
+    isLarge ? maxLargeBatchBytes : maxBatchBytes,
+  )
   const name = records[0]?.name
   if (name !== undefined) tagBatch(batch, name)
   return batch

@@ -114,7 +114,14 @@ export class DatabaseTransactions<Tx> {
     this.#defaultTimeoutMs = limits.callDeadlineMs
     this.#caller = { host, random, warn, signal }
     const spent = new SpentRows(store, this.#caller)
-    this.#parts = { store, spent, compression, tracing, gate: new HoldGate(host, store.size) }
+    this.#parts = {
+      store,
+      spent,
+      compression,
+      sizes: core.sizes,
+      tracing,
+      gate: new HoldGate(host, store.size),
+    }
     this.#member = new DatabaseMember(core, store, this.#caller)
     processCaller().signal?.addEventListener('abort', () => this.destroy(), { signal })
   }

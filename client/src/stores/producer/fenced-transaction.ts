@@ -8,8 +8,10 @@
 // later stores the result. After the work, and before the broker holds the records, it inserts the row of its own key.
 // Only this second row says whether this attempt has committed, because another attempt may have written the call's
 // row.
+
 import { type Compression, QuorateError } from '@quorate/protocol'
 import { abortable } from '../../common/abort.ts'
+import type { RecordSizes } from '../../core/cluster/record-sizes.ts'
 import type { Half } from '../../core/half/half.ts'
 import type { TransactionRecord } from '../../core/transact/shares.ts'
 import { Collector, type TransactionalSend } from '../../producer/collector.ts'
@@ -29,6 +31,7 @@ export interface FenceParts<Tx> {
   readonly gate: HoldGate
   readonly spent: SpentRows
   readonly compression: Compression
+  readonly sizes: RecordSizes
   readonly tracing: Tracing | undefined
 }
 
@@ -78,7 +81,7 @@ export class FencedTransaction<Tx> {
     this.#half = half
     this.#databaseId = databaseId
     this.#key = halfKeyPrefix + half.key
-    this.#collector = new Collector(call.caller.host, transactionSpans(parts.tracing))
+    this.#collector = new Collector(call.caller.host, parts.sizes, transactionSpans(parts.tracing))
   }
 
   run(alone: boolean): Promise<unknown> {

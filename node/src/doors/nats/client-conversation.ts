@@ -3,13 +3,16 @@
 // applies backpressure, and detects slow consumers. connection.ts does the parsing.
 
 import {
+  apiSubject,
   isReserved,
   maxPayloadBytes,
   type NatsMessage,
   natsWriter,
+  QuorateError,
   validPattern,
   validSubject,
 } from '@quorate/protocol'
+import { maxFrameBytes } from '@quorate/protocol/private'
 import { ConnectedCaller } from '../../api/caller.ts'
 import {
   type CoreMessage,
@@ -24,9 +27,10 @@ import { ClientSubscription, type Subscriber } from './client-subscription.ts'
 import { defaultConnectOptions, type NatsConnectOptions } from './connect-options.ts'
 import type { DoorContext } from './door-context.ts'
 import { FanOutQueue } from './fan-out-queue.ts'
+import { LargeRequest } from './large-request.ts'
 import { inboxPrefix, SubjectRights } from './subject-rights.ts'
 import { userInfo, userInfoSubject } from './user-info.ts'
-import { jsonReply, replyMessage } from './wire.ts'
+import { errorReply, jsonReply, replyMessage, type WireReply } from './wire.ts'
 import { WriteDeadline } from './write-deadline.ts'
 
 /** Counts the messages from and to one client. */
@@ -57,6 +61,8 @@ const spaceOrControl = /[\s\p{Cc}]/u
 /** Matches subjects that no subscription can match: those with an empty token, whitespace or a control character. */
 const unheard = /[\s\p{Cc}]|^\.|\.\.|\.$/u
 
+const fetchSubject = apiSubject('fetch')
+
 export class ClientConversation {
   readonly #context: DoorContext
   readonly #link: NetworkLink
@@ -70,6 +76,7 @@ export class ClientConversation {
   readonly #fanOut: FanOutQueue
   readonly #writeQueued = (id: string, message: CoreMessage): void => this.#write(id, message)
   readonly #deadline: WriteDeadline
+  readonly largeRequest: LargeRequest
   readonly traffic: ClientTraffic = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0 }
   #options: NatsConnectOptions = defaultConnectOptions
   #publisher: Publisher
@@ -106,6 +113,7 @@ export class ClientConversation {
     this.#caller = new ConnectedCaller('nats', clientId, link.peer)
     this.#rights = new SubjectRights(context.guard, this.#caller, context.monotonicMs)
     this.#requests = new ClientRequests(context, this.#caller, () => this.checkFlow())
+    this.largeRequest = new LargeRequest(context)
     this.#deadline = new WriteDeadline(context.limits.writeDeadlineMs)
     this.#fanOut = new FanOutQueue(context.shares, this.#caller)
     this.#subscriber = {
@@ -161,6 +169,7 @@ export class ClientConversation {
   publish(message: NatsMessage): void {
     const { counts } = this.#context
     const { subject, reply } = message
+    const isDiscarded = this.largeRequest.end()
     const bytes = message.payload.byteLength + (message.headers?.byteLength ?? 0)
     counts.messagesIn += 1
     counts.messageBytesIn += bytes
@@ -175,7 +184,7 @@ export class ClientConversation {
       return
     }
     this.#ok()
-    if (isReserved(subject)) this.#ask(message)
+    if (isReserved(subject)) this.#ask(message, isDiscarded)
     else this.#publishCore(message)
   }
 
@@ -285,6 +294,7 @@ export class ClientConversation {
 
   close(): void {
     this.#open = false
+    this.largeRequest.end()
     this.#fanOut.clear()
     this.#removeAll()
     this.#caller.close()
@@ -311,13 +321,31 @@ export class ClientConversation {
     })
   }
 
-  #ask(message: NatsMessage): void {
+  #ask(message: NatsMessage, isDiscarded: boolean): void {
     const { subject, reply, headers, payload } = message
     if (reply !== undefined && unheard.test(reply)) return
     const hasShortTimeout = this.#options.name !== ownClientName
-    this.#requests.take({ subject, reply, headers, payload }, { hasShortTimeout }, (answer) => {
-      if (reply !== undefined) this.#reply(replyMessage(reply, answer))
-    })
+    this.#requests.take(
+      { subject, reply, headers, payload },
+      { hasShortTimeout, isDiscarded },
+      (answer) => {
+        if (reply !== undefined)
+          this.#reply(replyMessage(reply, this.#withinBacklog(subject, answer)))
+      },
+    )
+  }
+
+  /**
+   * Replaces a large reply to `fetch` with a retriable error if much data is already queued. A client that reads many
+   * partitions could otherwise exceed its backlog, however fast it reads.
+   */
+  #withinBacklog(subject: string, answer: WireReply): WireReply {
+    const { byteLength } = answer.payload
+    const queuedBytes = this.backlogBytes
+    if (byteLength <= maxFrameBytes || queuedBytes === 0 || subject !== fetchSubject) return answer
+    if (queuedBytes + byteLength <= this.#context.limits.backlogBytesMax / 2) return answer
+    const detail = 'the connection is still sending other large records'
+    return errorReply(new QuorateError('QUORATE_OVERLOADED', detail))
   }
 
   #publishCore({ subject, reply, headers, payload }: NatsMessage): void {

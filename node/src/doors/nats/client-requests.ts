@@ -7,6 +7,7 @@ import { operationOf } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import type { CoreMessage } from '../../core-messaging/subscription.ts'
 import type { DoorContext } from './door-context.ts'
+import { receivableReply } from './older-clients.ts'
 import {
   errorReply,
   type ReadonlyHeaders,
@@ -22,6 +23,8 @@ interface RequestOptions {
   readonly hasShortTimeout: boolean
   /** The bytes that count against this client's limit in addition to the payload. */
   readonly otherBytes?: number
+  /** True if the node had no room for the payload, and has not kept it. */
+  readonly isDiscarded?: boolean
 }
 
 export class ClientRequests {
@@ -54,7 +57,7 @@ export class ClientRequests {
   /** Accepts or rejects one request. `respond` is called once, unless the request lacks a reply subject that it needs. */
   take(
     { subject, reply, headers, payload }: CoreMessage,
-    { hasShortTimeout, otherBytes = 0 }: RequestOptions,
+    { hasShortTimeout, otherBytes = 0, isDiscarded = false }: RequestOptions,
     respond: (answer: WireReply) => void,
   ): void {
     const { counts, limits, requestsInWork } = this.#context
@@ -63,7 +66,10 @@ export class ClientRequests {
       return
     }
     const excessBytes = requestsInWork.bytes + payload.byteLength - limits.requestBytesMax
-    if (excessBytes > 0 && (sendsRecords(subject) || excessBytes > limits.requestBytesMax / 8)) {
+    const isFull =
+      excessBytes > 0 && (sendsRecords(subject) || excessBytes > limits.requestBytesMax / 8)
+    // large-request.ts has already found room for a large request.
+    if (isDiscarded || (isFull && payload.byteLength <= limits.maxPayloadBytes)) {
       counts.requestsOverloaded += 1
       const detail = 'this node has too many bytes of unanswered requests from its clients'
       respond(errorReply(new QuorateError('QUORATE_OVERLOADED', detail)))
@@ -96,7 +102,7 @@ export class ClientRequests {
       requestsInWork.bytes -= byteLength
       this.#count -= 1
       this.#bytes -= byteLength + otherBytes
-      respond(answer)
+      respond(receivableReply(answer, this.#caller))
       this.#changed()
     }
     serveWire(call, api, answered, (error) => log.error('door.handler-failed', { subject, error }))

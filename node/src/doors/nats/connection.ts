@@ -4,7 +4,7 @@
 // libraries never reconnect after an unknown error. An exception while reading closes only that connection.
 
 import { type NatsMessage, NatsParser, natsWriter, type ProtocolErrorKind } from '@quorate/protocol'
-import { maxFrameBytes } from '@quorate/protocol/private'
+import { maxLargeFrameBytes } from '@quorate/protocol/private'
 import type { Authentication } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
 import type { AcceptedPeer } from '../../mesh/inbox.ts'
@@ -171,6 +171,7 @@ export class NatsConnection implements LinkHandlers {
     if (state.kind === 'client') {
       state.conversation.checkFlow()
       state.conversation.checkDeadline(nowMs)
+      if (state.conversation.largeRequest.isOverdue(nowMs)) this.end('stale', 'Stale Connection')
     }
     const intervalMs = state.kind === 'peer' ? limits.peerPingIntervalMs : limits.pingIntervalMs
     if (nowMs - this.#heardMs < intervalMs * (this.#pingsMissed + 1)) return
@@ -295,6 +296,10 @@ export class NatsConnection implements LinkHandlers {
         this.#client()?.subscribe(subject, queue, sid),
       ),
       unsub: paced((sid: string, max: number | undefined) => this.#client()?.unsubscribe(sid, max)),
+      oversized: (subject: string, byteLength: number) => {
+        const { conversation } = this
+        return conversation?.largeRequest.begin(conversation.caller, subject, byteLength)
+      },
       ping: paced(() => this.#ping()),
       pong: () => {},
       protocolError: (kind: ProtocolErrorKind, text: string) => this.#protocolError(kind, text),
@@ -388,8 +393,8 @@ export class NatsConnection implements LinkHandlers {
     this.#context.peers += 1
     this.#entrance.release()
     this.#leave({ kind: 'peer', peer: outcome })
-    this.#parser.setPayloadLimit(maxFrameBytes)
-    this.#sendInfo({ ...outcome.info, max_payload: maxFrameBytes })
+    this.#parser.setPayloadLimit(maxLargeFrameBytes)
+    this.#sendInfo({ ...outcome.info, max_payload: maxLargeFrameBytes })
   }
 
   #publish(message: NatsMessage): void {

@@ -61,6 +61,8 @@ export interface NatsDoorLimits {
    * are not applied. Other requests may use an eighth more. It is lower on a node with little memory.
    */
   readonly requestBytesMax: number
+  /** Time in which a client must finish sending a request with a large record, or be disconnected. */
+  readonly largeRequestMs: number
   /** Time allowed for sending the remaining data and the error message when a connection is closed. */
   readonly closeDeadlineMs: number
   /** Period over which a stopping node spreads the closing of its client connections. */
@@ -86,6 +88,7 @@ export const defaultNatsDoorLimits: NatsDoorLimits = {
   requestsPerClientMax: 16_384,
   requestBytesPerClientMax: 64 * mebibyte,
   requestBytesMax: 512 * mebibyte,
+  largeRequestMs: 30_000,
   closeDeadlineMs: 2_000,
   dismissMs: 1_000,
 }

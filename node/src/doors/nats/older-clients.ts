@@ -1,6 +1,6 @@
-// Keeps the batches of Kafka producers away from clients that cannot read them. Such a batch may exceed `max_payload`,
-// or be compressed with snappy or lz4. A client that has not announced feature level 7 in CONNECT gets an error in its
-// place, so that it neither loses its connection nor skips records.
+// Keeps batches away from clients that cannot read them. The batch of a Kafka producer may exceed `max_payload`, or be
+// compressed with snappy or lz4, which needs feature level 7. A large batch needs level 8. A client that has not announced
+// that level in CONNECT gets an error in the batch's place, so that it neither loses its connection nor skips records.
 
 import {
   type BatchHeader,
@@ -12,23 +12,26 @@ import {
   sliceChunks,
   splitBatches,
 } from '@quorate/protocol'
-import { isLz77Format, kafkaLevel, nativeBatchBytesMax } from '@quorate/protocol/private'
+import {
+  isLz77Format,
+  kafkaLevel,
+  maxFrameBytes,
+  maxStoredBatchBytes,
+  nativeBatchBytesMax,
+  sizeLevel,
+} from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import { errorReply, type WireReply } from './wire.ts'
-
-function readsAllBatches({ clientLevel = 0 }: Caller): boolean {
-  return clientLevel >= kafkaLevel
-}
 
 /**
  * Truncates a fetch reply before the first batch that the caller cannot read. Returns an error reply if
  * no batch is left.
  */
-export function readableFetchReply(reply: FetchReply, caller: Caller): FetchReply {
-  if (readsAllBatches(caller)) return reply
+export function readableFetchReply(reply: FetchReply, { clientLevel = 0 }: Caller): FetchReply {
+  if (clientLevel >= sizeLevel) return reply
   let readableBytes = 0
   for (const { header } of splitBatches(reply.batches)) {
-    const reason = whyUnreadable(header)
+    const reason = whyUnreadable(header, clientLevel)
     if (reason === undefined) readableBytes += header.byteLength
     else if (readableBytes > 0)
       return { ...reply, batches: sliceChunks(reply.batches, 0, readableBytes) }
@@ -40,15 +43,26 @@ export function readableFetchReply(reply: FetchReply, caller: Caller): FetchRepl
   return reply
 }
 
-function whyUnreadable(header: BatchHeader): string | undefined {
+function whyUnreadable(header: BatchHeader, clientLevel: number): string | undefined {
   const { compression, byteLength } = header
-  if (isLz77Format(compression)) return `is compressed with ${compression}`
-  return byteLength > nativeBatchBytesMax(header) ? `has ${byteLength} bytes` : undefined
+  const knowsKafka = clientLevel >= kafkaLevel
+  if (!knowsKafka && isLz77Format(compression)) return `is compressed with ${compression}`
+  const bytesMax = knowsKafka ? maxStoredBatchBytes : nativeBatchBytesMax(header)
+  return byteLength > bytesMax ? `has ${byteLength} bytes` : undefined
 }
 
 /** Returns the reply to `backup-read`, or an error if the caller cannot receive a piece of this size. */
-export function backupPieceReply(payload: Chunks, caller: Caller): WireReply {
-  if (payload.byteLength <= maxPayloadBytes || readsAllBatches(caller)) return { payload }
+export function backupPieceReply(payload: Chunks, { clientLevel = 0 }: Caller): WireReply {
+  const bytesMax = clientLevel >= kafkaLevel ? maxFrameBytes : maxPayloadBytes
+  if (payload.byteLength <= bytesMax || clientLevel >= sizeLevel) return { payload }
   const detail = 'a log entry is larger than 1 MiB; upgrade the quorate command to back it up'
+  return errorReply(new QuorateError('QUORATE_UNSUPPORTED', detail))
+}
+
+/** Returns any reply, or an error if it has a large record that the caller cannot receive. */
+export function receivableReply(reply: WireReply, { clientLevel = 0 }: Caller): WireReply {
+  const { byteLength } = reply.payload
+  if (byteLength <= maxFrameBytes || clientLevel >= sizeLevel) return reply
+  const detail = `the reply has ${byteLength} bytes; use a current client library or HTTP to read this record`
   return errorReply(new QuorateError('QUORATE_UNSUPPORTED', detail))
 }

@@ -5,6 +5,7 @@
 
 import { isLetterTopic, QuorateError, type Verb } from '@quorate/protocol'
 import type { TopicOptionValues } from '@quorate/protocol/private'
+import { nativeBatchLimit } from '@quorate/protocol/private'
 import type { AnyRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import { defaultReplicas } from '../../metadata/execute-nodes.ts'
@@ -18,6 +19,8 @@ import { seesTopic } from './visibility.ts'
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog'>
 
 interface ResolveOptions {
+  /** The size of a batch for the topic. If that exceeds the topic's limit, the limit may have been raised just now. */
+  readonly batchBytes?: number | undefined
   /**
    * True if the caller is about to produce. An unknown topic is then created, if the node creates topics automatically,
    * the topic is not a dead-letter queue, and the caller may manage it.
@@ -40,7 +43,9 @@ export function* resolveTopic(
   const machine = context.metadata()
   const known = machine.topicByName(name)
   const hasPartition = (options.partition ?? 0) < (known?.partitions.length ?? 0)
-  if (known && hasPartition && (options.topicId ?? 0) <= machine.applied.index) return known
+  const hasRoom = (options.batchBytes ?? 0) <= nativeBatchLimit(known?.config ?? {})
+  if (known && hasPartition && hasRoom && (options.topicId ?? 0) <= machine.applied.index)
+    return known
   const { atMs } = yield* adminDeadline()
   yield* synchronize(context)
   const topic = context.metadata().topicByName(name)
@@ -144,4 +149,9 @@ function readOnly(name: string): QuorateError {
     'QUORATE_INVALID_TOPIC',
     `${name} is a dead-letter queue, which only the nodes can create and write to`,
   )
+}
+
+/** Returns the size of the largest batch that the client library may send to a topic. */
+export function batchLimitOf(context: Needs<'metadata'>, topicId: number): number {
+  return nativeBatchLimit(context.metadata().topicById(topicId)?.config ?? {})
 }

@@ -45,7 +45,7 @@ export const silenceMs = 80
 function* handleNext(context: Context, request: ApiRequest<'next'>): ReplyTask<'next'> {
   if (request.body !== undefined) {
     const { groupId, waitMs } = request.body
-    return yield* nextHere(context, request, groupId, Math.min(waitMs, limits.plainWaitMs))
+    return unwrap(yield* nextHere(context, request, groupId, Math.min(waitMs, limits.plainWaitMs)))
   }
   const usual = yield* deadlineIn(limits.plainWaitMs)
   const { group, isNew } = yield* plainGroup(context, request)
@@ -73,11 +73,12 @@ function* nextHere(
   request: AnyRequest,
   groupId: number,
   waitMs: number,
-): ReplyTask<'next'> {
-  const taken = yield* waitFor<PlainDelivery | undefined>((resume) =>
+): Task<{ value: PlainMessage | undefined } | { error: QuorateError; isReply: true }> {
+  const taken = yield* waitFor<PlainDelivery | QuorateError | undefined>((resume) =>
     context.groups.plain.next(groupId, waitMs, resume),
   )
-  return taken && messageOf(context, request.topic, taken)
+  if (taken instanceof QuorateError) return { error: taken, isReply: true }
+  return { value: taken && messageOf(context, request.topic, taken) }
 }
 
 function messageOf({ cluster }: Context, topic: string, taken: PlainDelivery): PlainMessage {
@@ -155,14 +156,17 @@ function* ask(search: Search, node: string, waitMs: number): Task {
   asked.add(node)
   const outcome =
     node === context.cluster.self
-      ? { value: yield* nextHere(context, request, groupId, waitMs) }
+      ? yield* nextHere(context, request, groupId, waitMs)
       : yield* invokePeer<'next'>(context, node, { ...request, body: { groupId, waitMs } })
   asked.delete(node)
   if ('error' in outcome && (!outcome.isReply || outcome.error.code === 'QUORATE_SHUTTING_DOWN')) {
     yield* sleep(waitMs)
   } else if (!over.hasFired) {
-    search.answer = outcome
-    if ('error' in outcome || outcome.value !== undefined) over.fire()
+    // Other nodes may still have records for this client, so a large record fails the request only in the end.
+    const isRefusal = 'error' in outcome && outcome.error.code === 'QUORATE_UNSUPPORTED'
+    const isFinal = 'error' in outcome ? !isRefusal : outcome.value !== undefined
+    if (isFinal || isRefusal || search.answer === undefined) search.answer = outcome
+    if (isFinal) over.fire()
   } else if ('value' in outcome && outcome.value) giveBack(context, outcome.value.lease)
 }
 

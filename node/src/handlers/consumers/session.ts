@@ -77,7 +77,8 @@ function obstacleOf(context: Context, member: SessionMember): QuorateError | und
 function handleTake({ groups }: Context, request: ApiRequest<'take'>): undefined {
   const asked = request.body
   groups.sessions.get(asked.session).take(asked, request.caller, (payload) => {
-    if (payload !== undefined) request.respond(payload)
+    if (payload instanceof QuorateError) request.fail(payload)
+    else if (payload !== undefined) request.respond(payload)
     else request.fail(groups.sessions.has(asked.session) ? otherConnection() : sessionEnded())
   })
 }

@@ -1,5 +1,5 @@
-// Checks the records inside the compressed batches of a Produce request before they are stored. A malformed batch would
-// otherwise stop the consumers that reach it. All the work counts toward the sender's share of the node's time.
+// Checks the records inside the compressed and the large batches of a Produce request before they are stored. A malformed
+// batch would otherwise stop the consumers that reach it. All the work counts toward the sender's share of the node's time.
 
 import {
   batchHeaderBytes,
@@ -8,7 +8,13 @@ import {
   QuorateError,
   sliceChunks,
 } from '@quorate/protocol'
-import { validateKafkaBatch, zstdFrames } from '@quorate/protocol/private'
+import {
+  kafkaBatchLimit,
+  maxKafkaBatchBytes,
+  maxLargeBatchBytes,
+  validateKafkaBatch,
+  zstdFrames,
+} from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import { resultOf, type Task, waitFor } from '../../scheduling/task.ts'
@@ -23,7 +29,7 @@ export type Refusals = ReadonlyMap<Chunks, QuorateError>
 /** The position of the byte of a batch whose three lowest bits name its compression. */
 const compressionPosition = 22
 
-/** Returns the compressed batches of the writes, except those whose partition is an error code. */
+/** Returns the compressed and the large batches of the writes, except those that will be refused in any case. */
 export function* compressedBatchesOf(
   writes: readonly { readonly batch: Chunks }[],
   partitions: readonly (LocalPartition | number)[],
@@ -31,14 +37,16 @@ export function* compressedBatchesOf(
   const compressed: Chunks[] = []
   for (const [index, { batch }] of writes.entries()) {
     if (index > 0) yield
-    if (typeof partitions[index] === 'number' || batch.byteLength < batchHeaderBytes) continue
+    const local = partitions[index]
+    if (typeof local !== 'object' || batch.byteLength < batchHeaderBytes) continue
+    if (batch.byteLength > kafkaBatchLimit(local.topic.config)) continue
     const [byte = 0] = joinChunks(sliceChunks(batch, compressionPosition, compressionPosition + 1))
-    if ((byte & 7) !== 0) compressed.push(batch)
+    if ((byte & 7) !== 0 || batch.byteLength > maxKafkaBatchBytes) compressed.push(batch)
   }
   return compressed
 }
 
-/** Validates compressed batches completely. */
+/** Validates the batches that `compressedBatchesOf` has returned completely. */
 export function* checkCompressed(
   context: CheckContext,
   caller: Caller,
@@ -80,7 +88,7 @@ function* checkSmall(
   for (const [index, batch] of batches.entries()) {
     if (index > 0) yield
     try {
-      const header = validateKafkaBatch(batch, isTransactional)
+      const header = validateKafkaBatch(batch, isTransactional, maxLargeBatchBytes)
       if (header.compression === 'zstd') checkFrames(batch)
       if ((yield* decoder.check(batch, header)) === 'large') large.push(batch)
     } catch (error) {

@@ -10,7 +10,12 @@ import {
   readBatchHeader,
   type WriteResult,
 } from '@quorate/protocol'
-import { validateKafkaBatch, withoutTransactionalFlag } from '@quorate/protocol/private'
+import {
+  kafkaBatchLimit,
+  maxLargeBatchBytes,
+  validateKafkaBatch,
+  withoutTransactionalFlag,
+} from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { KafkaRequest } from '../../doors/kafka/wire/messages.ts'
 import { sizeLevel } from '../../limits/level.ts'
@@ -164,7 +169,8 @@ function* writeAll(
   for (const [index, local] of partitions.entries()) {
     if (index > 0) yield
     const write = request.body.writes[index]!
-    const header = refusals?.get(write.batch) ?? validated(write.batch, transactionOf !== undefined)
+    const header =
+      refusals?.get(write.batch) ?? validated(local, write.batch, transactionOf !== undefined)
     runTask(scope, writeOne(context, request, local, write, header, transactionOf), (result) => {
       results[index] = result
       open -= 1
@@ -205,9 +211,15 @@ function* writeOne(
     : { ...result, logStartOffset: start.offset }
 }
 
-function validated(batch: Chunks, isTransactional: boolean): BatchHeader | QuorateError {
+function validated(
+  local: LocalPartition | number,
+  batch: Chunks,
+  isTransactional: boolean,
+): BatchHeader | QuorateError {
+  const bytesMax =
+    typeof local === 'number' ? maxLargeBatchBytes : kafkaBatchLimit(local.topic.config)
   try {
-    return validateKafkaBatch(batch, isTransactional)
+    return validateKafkaBatch(batch, isTransactional, bytesMax)
   } catch (error) {
     if (error instanceof QuorateError) return error
     throw error

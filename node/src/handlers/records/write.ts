@@ -4,13 +4,17 @@
 import {
   type Bundle,
   decodeBundle,
-  maxBatchBytes,
   QuorateError,
-  validateBatch,
   type WriteItem,
   type WriteResult,
 } from '@quorate/protocol'
-import { onTopicId, sendLevel, timerName, timersLevel } from '@quorate/protocol/private'
+import {
+  onTopicId,
+  sendLevel,
+  timerName,
+  timersLevel,
+  validateNativeBatch,
+} from '@quorate/protocol/private'
 import type { AuditActor, Caller } from '../../api/caller.ts'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
@@ -25,7 +29,7 @@ import { leaderHint } from '../common/leaders.ts'
 import { isDeleted } from '../common/metadata.ts'
 import type { IdRequest } from '../common/producer-ids.ts'
 import { ScheduleAudit } from '../common/schedule-audit.ts'
-import { writeRefusal } from '../common/topic-lookup.ts'
+import { batchLimitOf, writeRefusal } from '../common/topic-lookup.ts'
 import { shownRefusal } from '../common/visibility.ts'
 
 /** What `writeBatch` needs from the node. */
@@ -119,9 +123,11 @@ function* writeSteps(
     if (refusal !== undefined) throw refusal
     const { batch } = item
     const { caller, marksResend } = sender
-    const command: WriteCommand = item.bundle
-      ? { type: 'write', ...checkedBundle(context, item), batch, caller, marksResend, respond }
-      : { type: 'write', header: validateBatch(batch), batch, caller, marksResend, respond }
+    const bytesMax = batchLimitOf(context, item.topicId)
+    const checked = item.bundle
+      ? checkedBundle(context, item, bytesMax)
+      : { header: validateNativeBatch(batch, bytesMax) }
+    const command: WriteCommand = { type: 'write', ...checked, batch, caller, marksResend, respond }
     if (command.bundle !== undefined) yield* prepareTimers(context, command.bundle)
     if (!partition.send(audited(context, item, actor, command))) {
       respond(failed(item, 'QUORATE_OVERLOADED'))
@@ -167,6 +173,7 @@ function* prepareTimers({ host, held }: WriteContext, { records }: Bundle): Step
 function checkedBundle(
   { cluster: { level } }: WriteContext,
   item: WriteItem,
+  bytesMax: number,
 ): Pick<WriteCommand, 'header' | 'bundle'> {
   // Fail with a retriable error. The sender learned from another node that the cluster supports its bundle, and that
   // node may have reached the feature level a moment before this one.
@@ -184,14 +191,14 @@ function checkedBundle(
     checkLevel(timersLevel, 'timers')
     timerName(timer)
   }
-  const headers = records.map(({ batch }) => validateBatch(batch))
+  const headers = records.map(({ batch }) => validateNativeBatch(batch, bytesMax))
   if (headers.some(({ recordCount }) => recordCount > 1))
     throw invalidRequest('each batch in a bundle must have exactly one record')
   const byteLength = headers.reduce((sum, header) => sum + header.byteLength, 0)
-  if (byteLength > maxBatchBytes)
+  if (byteLength > bytesMax)
     throw new QuorateError(
       'QUORATE_BATCH_TOO_LARGE',
-      `it has ${byteLength} bytes, and the limit is ${maxBatchBytes}`,
+      `it has ${byteLength} bytes, and the limit is ${bytesMax}`,
     )
   return { bundle, header: { ...headers[0]!, ...sequence, lastOffsetDelta: records.length - 1 } }
 }

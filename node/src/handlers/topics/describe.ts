@@ -3,9 +3,16 @@
 // Raft term, and the client uses the hint with the highest term.
 
 import type { ReplicaState, TopicDescription } from '@quorate/protocol'
-import { groupBy, type JsonSchema, s } from '@quorate/protocol/private'
+import {
+  allowsLargeRecords,
+  groupBy,
+  type JsonSchema,
+  nativeBatchLimit,
+  s,
+} from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
+import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
 import type { ReplicaPlace } from '../../replication/places.ts'
@@ -117,10 +124,13 @@ export function membersOf({ replicas, removing }: TopicPartition): readonly Repl
 }
 
 function* handleRoute(context: Context, request: ApiRequest<'route'>): ReplyTask<'route'> {
-  const options = { forProduce: request.body.create === true, partition: request.body.partition }
+  const { create, partition, batchBytes } = request.body
+  const options = { forProduce: create === true, partition, batchBytes }
   const topic = yield* resolveTopic(context, request, request.topic, options)
   const refusal = context.olderClients.admit(request.caller, topic)
   if (refusal !== undefined) throw refusal
+  const sendsLarge =
+    allowsLargeRecords(topic.config) && (request.caller.clientLevel ?? 0) >= sizeLevel
   return {
     topic: topic.name,
     topicId: context.cluster.topicIds.toClient(topic.id),
@@ -134,6 +144,7 @@ function* handleRoute(context: Context, request: ApiRequest<'route'>): ReplyTask
       }
     }),
     ...countsField(topic),
+    ...(sendsLarge && { maxMessageBytes: nativeBatchLimit(topic.config) }),
     nodes: nodeAddresses(context),
   }
 }

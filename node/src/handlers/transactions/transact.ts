@@ -22,6 +22,7 @@ import {
   timerName,
   timersLevel,
   transactNeeds,
+  validateNativeBatch,
 } from '@quorate/protocol/private'
 import type { AuditActor } from '../../api/caller.ts'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
@@ -39,7 +40,7 @@ import { handlerModule, type Needs } from '../common/context.ts'
 import { leaderHint, nodeAddresses } from '../common/leaders.ts'
 import { isDeleted, withRequestId } from '../common/metadata.ts'
 import { ScheduleAudit } from '../common/schedule-audit.ts'
-import { writeRefusal } from '../common/topic-lookup.ts'
+import { batchLimitOf, writeRefusal } from '../common/topic-lookup.ts'
 import { shownRefusal } from '../common/visibility.ts'
 
 export type TransactContext = Needs<
@@ -226,7 +227,8 @@ function ofClient(
   if (!('batch' in operation)) return operation
   const refusal = operation.batch.byteLength > 0 ? writeRefusal(context, topicId) : undefined
   if (refusal !== undefined) throw refusal
-  if (operation.kind !== 'commit' || operation.batch.byteLength > 0) validateBatch(operation.batch)
+  if (operation.kind !== 'commit' || operation.batch.byteLength > 0)
+    validateNativeBatch(operation.batch, batchLimitOf(context, topicId))
   if (operation.kind !== 'commit') checkDelayed(context, operation)
   if (operation.kind === 'half') return operation
   if (operation.kind === 'hold') return { ...operation, home: shardOf(context, operation.home) }

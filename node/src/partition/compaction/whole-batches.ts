@@ -1,8 +1,20 @@
-// Compresses the survivors that do not fit into an uncompressed batch. Each becomes the only record of a whole batch
-// (../reading/packed-records.ts), so that a newer record can still replace it.
+// Stores the survivors of more than 1 MiB. Each becomes the only record of a whole batch (../reading/packed-records.ts),
+// so that a newer record can still replace it. That batch is large only if the record's original batch was, so that every
+// client which could read the record still can.
 
-import { batchHeaderBytes, type Chunks, type Compression, readBatchHeader } from '@quorate/protocol'
-import { maxKafkaBatchBytes } from '@quorate/protocol/private'
+import {
+  batchHeaderBytes,
+  type Chunks,
+  type Compression,
+  joinChunks,
+  maxBatchBytes,
+  readBatchHeader,
+} from '@quorate/protocol'
+import {
+  maxKafkaBatchBytes,
+  maxStoredBatchBytes,
+  maxStoredLargeBytes,
+} from '@quorate/protocol/private'
 import { type Task, waitFor } from '../../scheduling/task.ts'
 import type { LogReading } from '../reading/log-reads.ts'
 import {
@@ -19,6 +31,7 @@ import {
 const contentBytesMax = maxKafkaBatchBytes - batchHeaderBytes - 6
 /** The key is also stored beside the batch, and both must fit into one frame between nodes. */
 const keyBytesMax = 32 * 1024
+const largeKeyBytesMax = maxBatchBytes
 
 export function needsWholeBatch(record: RawRecord): boolean {
   const { contentFrom, contentTo, timestampMs, storedMs } = record
@@ -32,21 +45,23 @@ export function* asWholeBatch(
   source: Chunks,
   isSourceValid: boolean,
 ): Task<RawRecord | undefined> {
-  if (record.keyTo - record.contentFrom > keyBytesMax) return undefined
+  const isLarge = source.byteLength > maxStoredBatchBytes
+  if (record.keyTo - record.contentFrom > (isLarge ? largeKeyBytesMax : keyBytesMax))
+    return undefined
   const { recordCount, compression: original } = readBatchHeader(source)
   if (recordCount === 1 && isSourceValid) return wholeBatchRecord(source, record.storedMs, record)
+  const whole = (compression: Compression, bytes: Uint8Array): RawRecord =>
+    wholeBatchRecord(compressedBatchOf(record, compression, bytes), record.storedMs, record)
+  if (isLarge && original === 'none') return whole(original, joinChunks(aloneInBatch(record)))
+  const bytesMax = isLarge ? maxStoredLargeBytes : maxKafkaBatchBytes
   // Every client can read gzip, so zstd is used only if the producer has chosen it, or if gzip is not enough.
   const compressions: Compression[] = original === 'zstd' ? ['zstd', 'gzip'] : ['gzip', 'zstd']
   for (const compression of compressions) {
     const bytes = yield* waitFor<Uint8Array | undefined>((resume) =>
       decoder.deflate(aloneInBatch(record), compression, resume),
     )
-    if (bytes !== undefined && batchHeaderBytes + bytes.byteLength <= maxKafkaBatchBytes)
-      return wholeBatchRecord(
-        compressedBatchOf(record, compression, bytes),
-        record.storedMs,
-        record,
-      )
+    if (bytes !== undefined && batchHeaderBytes + bytes.byteLength <= bytesMax)
+      return whole(compression, bytes)
   }
   return undefined
 }

@@ -22,7 +22,7 @@ import {
   type SettlementResult,
   type TransactResult,
 } from '@quorate/protocol'
-import { compactRecord, maxStoredBatchBytes } from '@quorate/protocol/private'
+import { compactRecord, maxStoredBatchBytes, maxStoredLargeBytes } from '@quorate/protocol/private'
 import { type ClusterLevel, heldLevel, kafkaLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
@@ -39,6 +39,7 @@ import { heldBytesMax } from '../held/held-bytes.ts'
 import type { LedHolds, NodeHolds, OtherPartitions } from '../held/node-holds.ts'
 import { transactOne } from '../held/transact-queue.ts'
 import type { GroupContext, LedPartition } from '../leases/group-context.ts'
+import { mayBeLarge } from '../leases/large-records.ts'
 import { sessionEnded } from '../leases/leases.ts'
 import { isLastAttempt } from '../leases/retry.ts'
 import { cursors } from '../parts/cursors.ts'
@@ -164,12 +165,12 @@ interface Copies {
   readonly batch: Chunks
 }
 
-type Source = Pick<GroupContext, 'group' | 'partition' | 'cursor' | 'wake'>
+type Source = Pick<GroupContext, 'group' | 'partition' | 'cursor' | 'wake' | 'allowsLargeRecords'>
 
 interface Way extends Pick<LetterCopy, 'topic' | 'homeId'> {
   /** The maximum number of bytes that `$dlq.<group>` can hold for one transaction. */
   readonly bytesMax: number
-  /** The maximum size of a batch with one copy, at the cluster's feature level. */
+  /** The maximum size of a batch with one copy, at the cluster's feature level. A large record's may exceed it. */
   readonly copyBytesMax: number
 }
 
@@ -226,13 +227,14 @@ function copyOf(source: Source, way: Way, failure: Failure, batch: ReadyBatch): 
   const ofMark = { resets: resetsAt(source.cursor, offset), identity: batch.identityAt?.(offset) }
   const kept = { ...ofMark, ...original, ...death }
   const whole = encodeLetterCopy({ ...kept, cause: causeOf(source, failure) })
-  if (isCopyable && fits(whole, way)) return whole
+  const bytesMax = mayBeLarge(source, batch) ? maxStoredLargeBytes : way.copyBytesMax
+  if (isCopyable && fits(whole, bytesMax)) return whole
   const record = { ...bare, offset: original.record.offset }
   const empty = encodeLetterCopy({ ...kept, record, cause: 'undecodable' })
   const stored = { ...empty, value: joinChunks(batch.bytes) }
   // `stored` is too large only if the source batch itself holds dead-letter copies. In that case, use a copy
   // without a value, whose id identifies the earlier copy.
-  return fits(stored, way) ? stored : empty
+  return fits(stored, bytesMax) ? stored : empty
 }
 
 function causeOf({ group }: Source, { attempts, crashes, error }: Failure): DeathCause {
@@ -240,8 +242,8 @@ function causeOf({ group }: Source, { attempts, crashes, error }: Failure): Deat
   return isLastAttempt(group.retry, attempts) ? 'exhausted' : 'terminal'
 }
 
-function fits(copy: RecordInput, { copyBytesMax }: Way): boolean {
-  return batchHeaderBytes + recordByteLength(copy) <= copyBytesMax
+function fits(copy: RecordInput, bytesMax: number): boolean {
+  return batchHeaderBytes + recordByteLength(copy) <= bytesMax
 }
 
 interface Move extends Copies {

@@ -1,7 +1,7 @@
 // Decodes stored batches for the leaders of one node, and checks the compressed batches that Kafka producers send. The
 // client library rarely makes a batch that inflates to more than 960 KiB, but the protocol allows 64 MiB, and decoding
 // that much at once would delay heartbeats until an election starts. Such batches are therefore inflated in the
-// background, one at a time, and indexed in steps.
+// background, one at a time, and indexed in steps. So is an uncompressed batch with several MiB of small records.
 
 import {
   type BatchHeader,
@@ -48,6 +48,9 @@ type Decoded = WalkedBatch | undefined
 /** A node shows no key and headers of a record that has more headers than this. They would exceed 64 KiB. */
 export const shownHeadersMax = 32_768
 
+/** The number of indexing steps that may run without a pause. They cover at least 2 MiB, or 17 records of any size. */
+const stepsAtOnceMax = 17
+
 /** A leader does not know for whom it decodes a batch, so all large batches together get the time of one user. */
 const largeBatches: Payer = { login: undefined, door: 'mesh', peer: 'large batches' }
 
@@ -79,7 +82,10 @@ export class BatchDecoder {
       const header = readBatchHeader(batch)
       const plain = this.#inflateAtOnce(batch, header)
       if (plain === undefined) return 'large'
-      return new WalkedBatch(batch, new RecordIndex(header, plain, ignoresDeltas))
+      const index = new RecordIndex(header, plain, ignoresDeltas)
+      for (let steps = 1; !index.step(); steps += 1)
+        if (steps === stepsAtOnceMax && this.#paced !== undefined) return 'large'
+      return new WalkedBatch(batch, index)
     } catch (error) {
       if (error instanceof QuorateError) return undefined
       throw error

@@ -72,6 +72,8 @@ async function inflateLarge(
   bytes: Uint8Array,
   compression: StoredCompression,
 ): Promise<Uint8Array> {
+  // The caller may free the result, so it must be a copy.
+  if (compression === 'none') return new Uint8Array(bytes)
   if (compression === 'zstd') return inflateFrames(bytes)
   if (!isLz77Format(compression)) return inflateInPool(bytes, compression, batchSizes)
   const steps = decodeLz77InSteps(bytes, compression, maxDecompressedBytes)

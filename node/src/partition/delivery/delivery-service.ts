@@ -4,6 +4,7 @@
 // node-groups.ts). Only work that writes or applies log entries runs inside the actor.
 
 import { type GroupStart, isLetterTopic } from '@quorate/protocol'
+import { allowsLargeRecords } from '@quorate/protocol/private'
 import { groupSettingsLevel, groupsLevel, sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
@@ -217,6 +218,10 @@ export class DeliveryService implements LeaderService, LedPartition {
   /** True once the cluster has the feature level at which cursors count unhandled records. */
   get mayCount(): boolean {
     return this.#node.level.has(groupSettingsLevel)
+  }
+
+  allowsLargeRecords(topicId: number): boolean {
+    return allowsLargeRecords(this.#node.metadata().topicById(topicId)?.config ?? {})
   }
 
   /** True once the cluster has the feature level at which cursors can have the sparse form. */

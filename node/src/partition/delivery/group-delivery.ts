@@ -162,6 +162,9 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   get partitions(): number {
     return this.#countPartitions()
   }
+  get allowsLargeRecords(): boolean {
+    return this.#led.allowsLargeRecords(this.group.topicId)
+  }
   get endOffset(): number {
     return this.#led.leadership.machine.nextOffset
   }
@@ -223,16 +226,18 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
   }
 
   /** Changes the cursor to the sparse form, once the cluster allows it. Delivery waits for that one commit. */
-  #beginSparse(): void {
-    if (this.cursor.isSparse || !this.isSteady || !this.#led.mayBeSparse || this.mirror) return
+  beginSparse(): boolean {
+    if (!this.#led.mayBeSparse || this.mirror) return false
+    if (this.cursor.isSparse || !this.isSteady) return true
     this.writer.add({ kind: 'sparse', groupId: this.group.id })
     this.awaitCommit()
+    return true
   }
 
   #beginSparseIfLarge(): void {
     const { cursor } = this
     if (!cursor.isSparse && scatteredPages(cursor) > sparseFromShare * limits.partlySettledPagesMax)
-      this.#beginSparse()
+      this.beginSparse()
   }
 
   logTimeMs(): number {
@@ -313,7 +318,7 @@ export class GroupDelivery implements SelectedGroup, LedGroup {
 
   select(order: Order, done: Respond<SelectionReply>): void {
     this.beginCounting()
-    if (changes(order)) this.#beginSparse()
+    if (changes(order)) this.beginSparse()
     this.#selections ??= new Selections(this.#led, this)
     this.#selections.serve(order, done)
   }

@@ -17,6 +17,7 @@ import type { CallResult, Respond } from '../../api/request.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { Inspection } from '../inspection/inspection.ts'
 import type { NodeCounts } from '../leases/group-context.ts'
+import type { LargeRecord } from '../leases/large-records.ts'
 import type { Attendee } from '../leases/member.ts'
 import type { NodeRates } from '../rate/node-rates.ts'
 import type { Order } from '../selections/order.ts'
@@ -137,8 +138,15 @@ export interface FailedRecord {
 
 /** Serves consumers that have no session. Each record gets its own lease, which ends after a timeout. */
 export interface PlainConsumers {
-  /** Leases one record from a partition that this node leads. `done` gets undefined if none came in `waitMs`. */
-  next(groupId: number, waitMs: number, done: (taken: PlainDelivery | undefined) => void): void
+  /**
+   * Leases one record from a partition that this node leads. `done` gets undefined if none came in `waitMs`, and an error
+   * if the group waits for a record that is too large for a NATS message.
+   */
+  next(
+    groupId: number,
+    waitMs: number,
+    done: (taken: PlainDelivery | QuorateError | undefined) => void,
+  ): void
   /**
    * Leases the records that are ready, each of a different key, or waits for the first. The request also gets records
    * from partitions that this node begins to lead while it waits. `done` is called later. Returns a function that ends
@@ -173,6 +181,8 @@ export interface PlainWanted {
   readonly member?: string | undefined
   /** Returns false while the records could not reach the consumer, so that none is leased to it. */
   readonly isConnected?: () => boolean
+  /** Is given if the consumer cannot receive large records. It is called when the group waits for one. */
+  readonly refuseLarge?: (record: LargeRecord) => void
 }
 
 export type PlainSettlement = Pick<Settlement, 'kind' | 'afterMs' | 'error'>

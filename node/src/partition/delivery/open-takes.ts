@@ -5,6 +5,7 @@
 import {
   type Chunks,
   type DeliveryFields,
+  type QuorateError,
   type RunName,
   TakeReplyWriter,
   type WalkedBatch,
@@ -16,7 +17,7 @@ import type { Leases } from '../leases/leases.ts'
 export interface Take {
   readonly untilMs: number
   /** Answers the request. `reply` is undefined if the session no longer uses the request's connection. */
-  respond(reply: Chunks | undefined): void
+  respond(reply: Chunks | QuorateError | undefined): void
 }
 
 /** Records of one partition that follow each other in an answer, and have consecutive tokens and offsets. */
@@ -35,8 +36,8 @@ interface Answer {
 
 const endedMax = 1024
 /**
- * The maximum number of record bytes in one answer. The largest record fits, and room is left for `ended`, the
- * list of cancelled leases.
+ * The maximum number of record bytes in one answer, which leaves room for `ended`, the list of cancelled leases. A larger
+ * record is sent in an answer of its own.
  */
 const recordBytesMax = limits.fetchReplyBytesMax - 32 * endedMax
 
@@ -75,7 +76,9 @@ export class OpenTakes {
   }
 
   makeRoom(byteLength: number): boolean {
-    if ((this.#filling?.writer.byteLength ?? 0) + byteLength > recordBytesMax) this.#answer()
+    const filling = this.#filling
+    if (filling?.answer.sent.length && filling.writer.byteLength + byteLength > recordBytesMax)
+      this.#answer()
     return this.#takes.length > 0
   }
 
@@ -101,6 +104,14 @@ export class OpenTakes {
   /** Answers the requests whose wait ends by this time, even if there are no records for them. */
   endUntil(monotonicMs: number): void {
     while (this.#takes.some(({ untilMs }) => untilMs <= monotonicMs)) this.#answer()
+  }
+
+  /** Fails the requests that are still pending once all partitions have handed out their records. */
+  failSoon(error: QuorateError): void {
+    this.#soon(() => {
+      if (this.#filling !== undefined) this.#answer()
+      for (const take of this.#takes.splice(0)) take.respond(error)
+    })
   }
 
   /** Ends all pending requests, because their connection is gone. */

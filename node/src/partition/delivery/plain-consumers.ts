@@ -15,6 +15,7 @@ import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { oldestKey, required } from '../../observe/invariants.ts'
 import { boundedRecord } from '../decoding/batch-decoder.ts'
+import { type LargeRecord, largeRecordError } from '../leases/large-records.ts'
 import type { Leases, Run } from '../leases/leases.ts'
 import { Member, type Recipient } from '../leases/member.ts'
 import type { Dispatcher } from './dispatcher.ts'
@@ -58,10 +59,22 @@ export class PlainLeases implements PlainConsumers {
     this.#dispatcher = dispatcher
   }
 
-  next(groupId: number, waitMs: number, done: (taken: PlainDelivery | undefined) => void): void {
+  next(
+    groupId: number,
+    waitMs: number,
+    done: (taken: PlainDelivery | QuorateError | undefined) => void,
+  ): void {
     const [led] = this.#dispatcher.rosters.get(groupId)?.led.values() ?? []
-    if (led === undefined) this.#dispatcher.after(waitMs, () => done(undefined))
-    else this.take(led.group, { max: 1, bytesMax: 0, waitMs }, ([taken]) => done(taken))
+    if (led === undefined) {
+      this.#dispatcher.after(waitMs, () => done(undefined))
+      return
+    }
+    let refusal: QuorateError | undefined
+    const refuseLarge = (record: LargeRecord): void => {
+      refusal = largeRecordError(record, 'receive it with the client library or over HTTP')
+    }
+    const wanted = { max: 1, bytesMax: 0, waitMs, refuseLarge }
+    this.take(led.group, wanted, ([taken]) => done(taken ?? refusal))
   }
 
   take(
@@ -206,6 +219,8 @@ class PlainRequest implements Recipient {
   readonly process = undefined
   readonly askedMs: number
   readonly member: Member
+  readonly takesLarge: boolean
+  readonly refuseLarge: (record: LargeRecord) => void
   readonly #isConnected: (() => boolean) | undefined
   /**
    * Receives each leased record. It is cleared when the request ends, so that a lease does not keep the client's
@@ -218,7 +233,7 @@ class PlainRequest implements Recipient {
 
   constructor(
     group: GroupRecord,
-    { max, bytesMax, member: name = unnamed, isConnected }: PlainWanted,
+    { max, bytesMax, member: name = unnamed, isConnected, refuseLarge }: PlainWanted,
     nowMs: number,
     taken: (lease: Lease, taken: PlainDelivery) => void,
   ) {
@@ -226,6 +241,8 @@ class PlainRequest implements Recipient {
     this.askedMs = nowMs
     this.#taken = taken
     this.#isConnected = isConnected
+    this.takesLarge = refuseLarge === undefined
+    this.refuseLarge = refuseLarge ?? (() => {})
     this.#roomRecords = max
     this.#roomBytes = bytesMax
     const ofGroup = { groupId, topicId, revision, orderBy }

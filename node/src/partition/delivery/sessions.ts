@@ -17,11 +17,13 @@ import {
   type WalkedBatch,
 } from '@quorate/protocol'
 import type { Caller } from '../../api/caller.ts'
+import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import { invariant } from '../../observe/invariants.ts'
 import type { TellEvent } from '../../replication/replica-events.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { NodeCounts } from '../leases/group-context.ts'
+import { type LargeRecord, largeRecordError } from '../leases/large-records.ts'
 import type { Leases } from '../leases/leases.ts'
 import { Member, type Recipient, type Reports } from '../leases/member.ts'
 import type { Dispatcher } from './dispatcher.ts'
@@ -183,6 +185,14 @@ class Session implements Recipient {
 
   makeRoom(byteLength: number): boolean {
     return this.#takes.makeRoom(byteLength)
+  }
+
+  get takesLarge(): boolean {
+    return (this.#caller?.clientLevel ?? 0) >= sizeLevel
+  }
+
+  refuseLarge(record: LargeRecord): void {
+    this.#takes.failSoon(largeRecordError(record, 'upgrade the client to receive it'))
   }
 
   deliver(leases: Leases, fields: DeliveryFields, records: WalkedBatch, offset: number): void {

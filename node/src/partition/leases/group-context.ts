@@ -45,6 +45,8 @@ export interface GroupContext {
   readonly cursor: Cursor
   /** True if cursor changes store the reason why a record was not handled, such as expiry. Once true, it stays true. */
   readonly isCounting: boolean
+  /** True if the option `maxMessageBytes` of the group's topic has been raised. */
+  readonly allowsLargeRecords: boolean
   /** The high watermark. */
   readonly endOffset: number
   readonly writer: CursorWriter
@@ -60,6 +62,8 @@ export interface GroupContext {
   /** Schedules delivery for this group, because there may be a record to hand out. */
   wake(): void
   wakeAt(monotonicMs: number): void
+  /** Starts to change the cursor to the sparse form. Returns false if the cluster's feature level is too low. */
+  beginSparse(): boolean
   attemptFailed(run: Run, failure: Failure): void
 }
 

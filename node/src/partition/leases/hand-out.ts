@@ -3,16 +3,24 @@
 // HandOut owns the window, and is discarded with it whenever something other than delivery moves the cursor,
 // such as a reset. ../delivery/group-delivery.ts creates and calls it.
 
-import { type DeliveryFields, neverMs, type WalkedBatch } from '@quorate/protocol'
+import {
+  type DeliveryFields,
+  maxBatchBytes,
+  maxLetterBatchBytes,
+  neverMs,
+  type WalkedBatch,
+} from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { required } from '../../observe/invariants.ts'
 import { resetsAt } from '../cursors/cursor.ts'
+import type { ErrorText } from '../cursors/failures.ts'
 import type { RateGate } from '../rate/rate-gate.ts'
 import { CutKeys } from './cut-keys.ts'
 import type { KeyQueue } from './free-keys.ts'
 import type { GroupContext } from './group-context.ts'
 import { HotKey } from './hot-key.ts'
+import { giveUp, type LargeRecord, mayBeLarge, whyTooLarge } from './large-records.ts'
 import type { LeaseRange } from './lease-ranges.ts'
 import { Leases, type Run } from './leases.ts'
 import type { Member, Takers } from './member.ts'
@@ -188,8 +196,10 @@ export class HandOut {
     const { isolated } = this.leases.free
     while (isolated.first !== none) {
       if (this.#fronts.endIfUnwanted(isolated)) continue
-      const member = takers.emptyOrReserve()
-      const records = member && this.#recordsAt(this.window.firstOf(isolated.first))
+      const place = this.window.firstOf(isolated.first)
+      if (this.#fronts.isUnjudged(place)) return
+      const member = takers.emptyOrReserve(this.#largeAt(place))
+      const records = member && this.#recordsAt(place)
       if (member === undefined || records === undefined) return
       if (this.#begin(isolated, member, records)) {
         this.#context.probe.reached('delivery.isolated')
@@ -205,7 +215,10 @@ export class HandOut {
     for (let key = ready.first; key !== none; key = ready.first) {
       if (this.#fronts.endIfUnwanted(ready)) continue
       const place = window.firstOf(key)
-      const member = preferred(takers.withRoom, window.hashOf(key) || window.offsetAt(place))
+      if (this.#fronts.isUnjudged(place)) return false
+      const large = this.#largeAt(place)
+      const able = large === undefined ? takers.withRoom : takers.forLarge(large)
+      const member = preferred(able, window.hashOf(key) || window.offsetAt(place))
       const records = member && this.#recordsAt(place)
       if (member === undefined || records === undefined) return false
       const most = this.#rangeRecords(key, takers)
@@ -214,6 +227,14 @@ export class HandOut {
       takers.check(member)
     }
     return true
+  }
+
+  /** Describes the record at this index of the window if only some clients can receive it. */
+  #largeAt(place: number): LargeRecord | undefined {
+    const byteLength = this.window.bytesAt(place)
+    if (byteLength <= maxLetterBatchBytes) return undefined
+    const { group, partition } = this.#context
+    return { group: group.name, partition, offset: this.window.offsetAt(place), byteLength }
   }
 
   /** Returns how many records may be leased as one range that begins with this free key. */
@@ -225,12 +246,13 @@ export class HandOut {
     return Math.min(records, limits.leasedRecordsMax - this.leases.leased)
   }
 
-  /** Returns whether the key holds the record at `offset`, and that record is unordered, has no ttl and has never failed. */
+  /** Returns whether the key holds the record at `offset`, and that record is unordered and small, has no ttl and has never failed. */
   #fitsRange(key: number, offset: number): boolean {
     const { window } = this
     if (key === none || window.hashOf(key) !== unordered) return false
     const place = window.firstOf(key)
     if (window.offsetAt(place) !== offset || window.expiryAt(place) !== neverMs) return false
+    if (window.bytesAt(place) > maxBatchBytes) return false
     return this.#context.cursor.failures.at(offset) === undefined
   }
 
@@ -309,6 +331,8 @@ export class HandOut {
     // A replayed record can follow higher offsets of its key. Offsets must rise within a `Run`, so it has to
     // wait for a new one.
     if (this.window.offsetAt(next) < to) return false
+    // A large record begins a run of its own, because not every member may be able to receive it.
+    if (this.window.bytesAt(next) > maxBatchBytes) return false
     if (isExpired(this.#context, this.window.expiryAt(next))) return false
     return this.#context.cursor.failures.at(this.window.offsetAt(next)) === undefined
   }
@@ -442,21 +466,45 @@ class Fronts {
     return refusal
   }
 
-  /** Settles the first record of the queue's first key if it is filtered or expired, and returns whether it did. */
+  /** Returns true if the record at this index of the window is not yet known to be small enough for its topic. */
+  isUnjudged(place: number): boolean {
+    return this.#sizeErrorAt(place) !== undefined
+  }
+
+  /** Returns why the record is too large to be delivered, or `unread` while its batch is being read. */
+  #sizeErrorAt(place: number): ErrorText | 'unread' | undefined {
+    const context = this.#context
+    const { window, reader } = this.#open
+    if (window.bytesAt(place) <= maxBatchBytes || context.allowsLargeRecords) return undefined
+    const offset = window.offsetAt(place)
+    const batch = context.batches.at(offset, reader)
+    if (batch?.records === undefined) return 'unread'
+    const isAllowed = !batch.records.isTooLarge(offset) || mayBeLarge(context, batch)
+    return isAllowed ? undefined : whyTooLarge(batch.records, offset)
+  }
+
+  /**
+   * Settles the first record of the queue's first key if it is filtered or expired, or makes it a dead letter if it is
+   * too large. Returns whether it did.
+   */
   endIfUnwanted(queue: KeyQueue): boolean {
     const context = this.#context
     const { window, cuts, leases } = this.#open
     const key = queue.first
     const place = window.firstOf(key)
-    const why = isExpired(context, window.expiryAt(place)) ? 'expired' : this.refusalAt(place)
+    const why = isExpired(context, window.expiryAt(place))
+      ? 'expired'
+      : (this.refusalAt(place) ?? this.#sizeErrorAt(place))
     // If the next cursor entry is full, the record stays queued. It cannot be delivered by mistake, because
     // delivery also pauses while that entry is full.
-    if (why === undefined || context.writer.isFull(context.group.id)) return false
+    if (why === undefined || why === 'unread' || context.writer.isFull(context.group.id))
+      return false
     const offset = window.offsetAt(place)
     queue.shift()
     window.removeFirst(key)
     cuts.finished(window.hashOf(key), offset)
-    endUnwanted(context, why, offset)
+    if (typeof why === 'string') endUnwanted(context, why, offset)
+    else giveUp(context, offset, why)
     this.ended += 1
     const next = window.firstOf(key)
     if (next === none) window.removeKey(key)

@@ -31,9 +31,7 @@ const encoder = new TextEncoder()
  * can receive such a record, and reading its millions of headers would stall the node, so no filter is applied to it.
  */
 export function isFilterable(batch: WalkedBatch, offset: number): boolean {
-  if (!batch.isTooLarge(offset)) return true
-  const { key, value } = batch.recordAt(offset, 0)
-  return batch.byteLengthOf(offset) - (key?.length ?? 0) - (value?.length ?? 0) <= maxBatchBytes
+  return !batch.isTooLarge(offset) || batch.headerBytesOf(offset) <= maxBatchBytes
 }
 
 /** Returns a test of whether a record has each header of the filter, with one of the values given for it. */

@@ -15,6 +15,7 @@ import {
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { HotKey } from './hot-key.ts'
+import type { LargeRecord } from './large-records.ts'
 import type { Leases, Run } from './leases.ts'
 
 /** What a session last reported about its process and its consumers. */
@@ -38,6 +39,10 @@ export interface Recipient {
   admits(groupId: number): boolean
   /** Returns whether an open request can take a record of this size. If not, `asks` is false afterwards. */
   makeRoom(byteLength: number): boolean
+  /** False if the client cannot receive a record of more than `maxLetterBatchBytes`. */
+  readonly takesLarge: boolean
+  /** Fails the requests that this round of delivery leaves unanswered, because the group waits for a large record. */
+  refuseLarge(record: LargeRecord): void
   deliver(leases: Leases, fields: DeliveryFields, records: WalkedBatch, offset: number): void
   runsEnded(through: RunName): void
 }
@@ -196,6 +201,14 @@ export class Takers {
     return records
   }
 
+  /** Returns the members with room that can receive the large record. If no member can, all of them get an error. */
+  forLarge(record: LargeRecord): Member[] {
+    const takesLarge = ({ recipient }: Member): boolean => recipient.takesLarge
+    if (!this.#members.some(takesLarge))
+      for (const { recipient } of this.withRoom) recipient.refuseLarge(record)
+    return this.withRoom.filter(takesLarge)
+  }
+
   /** Removes the member from `withRoom` if it has no room left. Call it after each delivery. */
   check(member: Member): void {
     if (member.hasRoom(this.nowMs)) return
@@ -207,13 +220,15 @@ export class Takers {
    * Returns an idle member for a record that must be handled alone. If there is none, it stops deliveries to
    * the least busy member, so that one becomes idle.
    */
-  emptyOrReserve(): Member | undefined {
-    const empty = this.#members.filter((member) => member.inFlight === 0 && member.asks)
+  emptyOrReserve(large?: LargeRecord): Member | undefined {
+    if (large !== undefined) this.forLarge(large)
+    const able = this.#members.filter(({ recipient }) => !large || recipient.takesLarge)
+    const empty = able.filter((member) => member.inFlight === 0 && member.asks)
     // Prefer a member that is not handling records from other nodes either, because it would have to finish
     // those first.
     if (empty.length > 0) return empty.find(({ told }) => told.working === 0) ?? empty[0]
     let least: Member | undefined
-    for (const member of this.#members) {
+    for (const member of able) {
       if (member.credit.records === 0) continue
       if (least === undefined || member.inFlight < least.inFlight) least = member
     }

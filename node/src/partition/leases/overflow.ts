@@ -8,6 +8,7 @@ import { limits } from '../../limits/limits.ts'
 import type { Failures } from '../cursors/failures.ts'
 import type { CutKey, CutKeys } from './cut-keys.ts'
 import type { GroupContext } from './group-context.ts'
+import { isTracked } from './large-records.ts'
 import type { Leases } from './leases.ts'
 import { type Reader, scatteredReader, stepEnd } from './partition-batches.ts'
 import { type SkippedKey, SkippedKeys } from './skipped-keys.ts'
@@ -264,7 +265,7 @@ export class Overflow {
     for (let offset = from; offset < end && records !== undefined && going.size > 0; offset += 1) {
       const cut = this.#cuts.of(records.keyHashOf(offset))
       if (cut === undefined || offset < cut.walked || offset >= cut.to || !going.has(cut)) continue
-      if (records.isTooLarge(offset)) continue
+      if (!isTracked(this.#context.cursor, records, offset)) continue
       cut.walked = offset
       if (this.#cuts.hasRoom(cut) && this.#hasRoomFor(cut.keyHash, offset)) this.#take(cut, records)
       else going.delete(cut)

@@ -3,14 +3,14 @@
 // there. In the last case overflow.ts tracks it, and reads it again when the key needs more
 // records. Later steps also go back for parked records that were replayed.
 
-import { maxBatchBytes } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import { type Cursor, everyOffset, partlySettledPages, passedEnd } from '../cursors/cursor.ts'
-import { type ErrorText, errorText } from '../cursors/failures.ts'
+import { errorText } from '../cursors/failures.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
 import type { ReadyBatch } from '../reading/log-reads.ts'
 import type { CutKey, CutKeys } from './cut-keys.ts'
 import type { GroupContext } from './group-context.ts'
+import { giveUp, isDeliverableLarge, isTracked, mayBeLarge, whyTooLarge } from './large-records.ts'
 import type { Leases } from './leases.ts'
 import { Overflow } from './overflow.ts'
 import { type Reader, scatteredReader, stepEnd } from './partition-batches.ts'
@@ -24,10 +24,6 @@ type Walk = 'walked' | 'later' | 'at-end'
 /** The key hash that all records share with `orderBy: 'partition'`. */
 const wholePartition = 1
 const undecodable = errorText('undecodable: no record of the batch that begins here can be read')
-const tooLarge = errorText(
-  `too large: a group cannot receive a record of more than ${maxBatchBytes} bytes`,
-)
-const inflatesTooFar = errorText(`undecodable: it inflates to more than ${maxBatchBytes} bytes`)
 
 /** Returns true if the cursor has reached a size limit, so that the group must not take on new records. */
 export function isCursorFull(cursor: Cursor): boolean {
@@ -134,8 +130,11 @@ export class WindowFiller {
     const end = batch.isRemoved ? from + 1 : stepEnd(batch, from)
     let offset = from
     for (; offset < end && !this.#window.isFull; offset += 1) {
-      if (!this.#notMissed.has(offset)) this.#meet(batch, offset)
+      if (this.#notMissed.has(offset)) continue
+      if (this.#awaitsSparseCursor(batch, offset)) break
+      this.#meet(batch, offset)
     }
+    if (offset === from) return 'later'
     this.#notMissed = this.#notMissed.with([from, offset])
     return 'walked'
   }
@@ -164,6 +163,7 @@ export class WindowFiller {
     if (batch === undefined) return 'later'
     const end = Math.min(limit, stepEnd(batch, this.#position))
     while (this.#position < end && !this.#window.isFull) {
+      if (this.#awaitsSparseCursor(batch, this.#position)) return 'later'
       this.#meet(batch, this.#position)
       this.#position += 1
       this.#metTo = this.#position
@@ -180,17 +180,25 @@ export class WindowFiller {
     writer.progressOf(group.id).removed.push([from, to])
   }
 
+  /** Returns true if the scan must wait at a large record until the cursor is sparse. large-records.ts says why. */
+  #awaitsSparseCursor(batch: ReadyBatch, offset: number): boolean {
+    const context = this.#context
+    if (batch.records === undefined || !isDeliverableLarge(batch.records, offset)) return false
+    // This node may learn of the feature level a moment after it has stored a large record.
+    return !context.cursor.isSparse && (context.beginSparse() || mayBeLarge(context, batch))
+  }
+
   #meet({ from, records, isRemoved }: ReadyBatch, offset: number): void {
     const context = this.#context
     const overflow = this.#overflow
     if (records === undefined) {
       if (isRemoved) this.#passRemoved(offset, offset + 1)
       // The whole batch becomes one dead letter, because the record count in its header cannot be verified.
-      else if (offset === from) this.#giveUp(offset, undecodable)
+      else if (offset === from) giveUp(context, offset, undecodable)
       else endUnwanted(context, 'unreadable', offset)
       return
     }
-    const isTooLarge = records.isTooLarge(offset)
+    const isTooLarge = !isTracked(context.cursor, records, offset)
     const isByKey = context.group.orderBy === 'key' && !isTooLarge
     const cut =
       isByKey && this.#cuts.size > 0 ? this.#cuts.of(records.keyHashOf(offset)) : undefined
@@ -199,8 +207,7 @@ export class WindowFiller {
     const joinsCut = cut !== undefined && offset >= cut.from
     const refusal = joinsCut ? undefined : this.#sieve.refusalOf(records, offset)
     if (refusal !== undefined) endUnwanted(context, refusal, offset)
-    else if (isTooLarge)
-      this.#giveUp(offset, records.isCopyable(offset) ? tooLarge : inflatesTooFar)
+    else if (isTooLarge) giveUp(context, offset, whyTooLarge(records, offset))
     else if (isByKey) {
       const hash = records.keyHashOf(offset)
       if (this.#isDeferred(cut, hash, offset)) overflow.defer(hash, offset)
@@ -216,12 +223,5 @@ export class WindowFiller {
   #isDeferred(cut: CutKey | undefined, hash: number, offset: number): boolean {
     if (cut !== undefined) return offset >= cut.from
     return offset >= this.#cutsFrom && this.#overflow.hasEnough(hash, offset)
-  }
-
-  #giveUp(offset: number, error: ErrorText): void {
-    const { writer, group } = this.#context
-    const timeMs = Math.floor(this.#context.logTimeMs())
-    const failure = { offset, attempts: 0, crashes: 0, dead: true, timeMs, error }
-    writer.progressOf(group.id).failures.push(failure)
   }
 }

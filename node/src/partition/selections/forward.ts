@@ -9,7 +9,6 @@ import {
   chunksOf,
   type DecodedRecord,
   emptyChunks,
-  encodeBatch,
   maxBatchBytes,
   messageIdOf,
   originHeader,
@@ -20,7 +19,12 @@ import {
   type SettlementResult,
   type TransactResult,
 } from '@quorate/protocol'
-import { groupBy, separateHeaders } from '@quorate/protocol/private'
+import {
+  encodeBatchWithin,
+  groupBy,
+  nativeBatchLimit,
+  separateHeaders,
+} from '@quorate/protocol/private'
 import { required } from '../../observe/invariants.ts'
 import { all, type Task } from '../../scheduling/task.ts'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
@@ -101,11 +105,12 @@ function sharesOf(
   const shares = groupBy(records, ({ key }) =>
     key === null ? partition % length : partitionForKey(key, length),
   )
+  const bytesMax = nativeBatchLimit(topic.config)
   const idOf = (record: DecodedRecord): string => messageIdOf({ topic: from, partition, record })
   try {
     return [...shares].map(([to, share]) => {
-      const copies = share.map((record) => copyOf(record, idOf(record)))
-      const batch = chunksOf(encodeBatch(copies, withoutProducer))
+      const copies = share.map((record) => copyOf(record, idOf(record), bytesMax))
+      const batch = chunksOf(encodeBatchWithin(copies, withoutProducer, bytesMax))
       return { shard: { topicId: topic.id, partition: to }, batch }
     })
   } catch (error) {
@@ -117,11 +122,15 @@ function sharesOf(
 }
 
 /** Copies a record and adds an origin header, unless it has one or would then no longer fit into a batch. */
-function copyOf({ key, value, headers, timestampMs }: DecodedRecord, id: string): RecordInput {
+function copyOf(
+  { key, value, headers, timestampMs }: DecodedRecord,
+  id: string,
+  bytesMax: number,
+): RecordInput {
   const same = { key, value, headers, timestampMs: Math.max(0, timestampMs) }
   if (separateHeaders(headers, originHeader).named.length > 0) return same
   const copy = { ...same, headers: [...headers, { key: originHeader, value: encoder.encode(id) }] }
-  return batchHeaderBytes + recordByteLength(copy) <= maxBatchBytes ? copy : same
+  return batchHeaderBytes + recordByteLength(copy) <= bytesMax ? copy : same
 }
 
 function errorOf(result: TransactResult): QuorateError {

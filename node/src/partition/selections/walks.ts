@@ -20,6 +20,7 @@ import {
 import { rangesOf } from '../cursors/offset-set.ts'
 import { boundedRecord } from '../decoding/batch-decoder.ts'
 import type { GroupContext } from '../leases/group-context.ts'
+import { isTracked } from '../leases/large-records.ts'
 import { endKindOf, Sieve } from '../leases/unwanted-records.ts'
 import type { LogScanner } from '../reading/log-reads.ts'
 import type { Choice } from './choice.ts'
@@ -166,7 +167,7 @@ export class OpenWalk implements Walk {
     const cut = ofKey !== undefined && offset >= ofKey.from ? ofKey : undefined
     const isInCut = cut !== undefined && offset < cut.to
     const isOpen = isInCut || !step.cursor.passed.has(offset)
-    if (isOpen && !records.isTooLarge(offset)) {
+    if (isOpen && isTracked(step.cursor, records, offset)) {
       if (this.#choice.means(step.cursor, offset, records)) {
         if (!this.#take(step, records, offset, cut)) return false
       } else if (isInCut) this.#leave(step, offset, cut)

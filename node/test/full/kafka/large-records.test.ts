@@ -1,0 +1,181 @@
+// Records of more than 1 MiB together with the other features. ../../kafka/large-records.test.ts tests who may send and
+// receive them.
+import { topic } from '@quorate/client'
+import { expect, test } from 'vitest'
+import { kafkaBatch } from '../../kafka/batches.ts'
+import { consumed, jobs, produce, routeOf, streamed } from '../../kafka/both-sides.ts'
+import { large, mib, shapesOf, withLargeRecords } from '../../kafka/large-records.ts'
+import { KafkaTestClient } from '../../kafka/support.ts'
+import { Brokers, TestProducer } from '../../kafka/transactions-rig.ts'
+
+test.each([
+  ['direct links', {}],
+  ['a fabric', { fabric: {} }],
+])(
+  'a large record and its dead letter survive a failover, a move and a restore over %s',
+  (_name, options) =>
+    withLargeRecords(
+      3,
+      async (scene) => {
+        const { cluster } = scene
+        const shapes = ['a1', 'b1300000', 'c1']
+        const check = async (): Promise<void> => {
+          expect(shapesOf(await streamed(scene))).toEqual(shapes)
+          expect(shapesOf(await streamed(scene, '$dlq.g'))).toEqual(shapes)
+        }
+        const producer = scene.client.producer()
+        await Promise.all(['a', large('b'), 'c'].map((value) => producer.send(jobs, value)))
+        expect(shapesOf(await consumed(scene, true))).toEqual(shapes)
+
+        const { leader } = routeOf(scene)
+        cluster.crash(leader, 'power')
+        await check()
+        cluster.start(leader)
+        cluster.untilReady()
+        const nats = cluster.client('n1')
+        cluster.join('node-add', 'n4', nats)
+        cluster.untilReady()
+        nats.call('move', 'jobs', { partition: 0, replicas: ['n4', 'n1', 'n2'] })
+        await scene.until(() => routeOf(scene).leader === 'n4')
+        await check()
+
+        await scene.restore(scene.backUp(), 1000)
+        await check()
+        await scene.client.admin.replayDeadLetters('g', {})
+        expect(shapesOf(await consumed(scene)).sort()).toEqual(shapes)
+      },
+      options,
+    ),
+)
+
+test('a value of 16 MiB with a key and headers is replicated', () =>
+  withLargeRecords(3, async (scene) => {
+    const options = { key: 'k'.repeat(1000), headers: { note: 'n'.repeat(100_000) } }
+    await scene.client.producer().send(jobs, large('a', 16 * mib), options)
+    scene.cluster.crash(routeOf(scene).leader)
+    expect(shapesOf(await consumed(scene))).toEqual([`a${16 * mib}`])
+  }))
+
+test('transactions, delays, timers and idempotency keys carry large records', () =>
+  withLargeRecords(3, async (scene) => {
+    const { admin } = scene.client
+    const copies = topic('copies', { codec: 'text' })
+    await admin.createTopic(copies, { partitions: 1, maxMessageBytes: 4 * mib })
+    const producer = scene.client.producer()
+    await producer.transaction((send) => {
+      for (const value of ['a', large('b'), large('c')]) send(jobs, value)
+      send(copies, large('d'))
+      send(jobs, large('h'), { delay: '20s' })
+    })
+    await producer.send(jobs, large('g'), { delay: '10s', timer: 'reminder' })
+    for (const _ of [1, 2]) await producer.send(jobs, large('e'), { idempotencyKey: 'once' })
+    const kafka = TestProducer.started(new Brokers(scene.cluster, jobs.name))
+    kafka.send(0, large('f'))
+    expect(kafka.end('commit')).toBe('NONE')
+    await scene.sleep(25_000)
+    const later = [...'bcefgh'].map((letter) => `${letter}1300000`)
+    expect(shapesOf(await streamed(scene))).toEqual(['a1', ...later])
+
+    const options = { group: 'g', orderBy: 'partition' } as const
+    const consumer = await scene.client.consume(jobs, options, (message) =>
+      message.send(copies, message.value),
+    )
+    await scene.until(async () => (await scene.group()).lag === 0)
+    await consumer.close()
+    expect(shapesOf(await streamed(scene, 'copies'))).toEqual(['d1300000', 'a1', ...later])
+  }))
+
+test('compaction keeps and replaces large records, whatever batch they came in', () =>
+  withLargeRecords(3, async (scene) => {
+    const settings = {
+      cleanupPolicy: 'compact',
+      segmentBytes: 16_384,
+      segmentTime: '1s',
+      force: true,
+    } as const
+    await scene.client.admin.alterTopic(jobs, settings)
+    const row = (key: string, value: string) => ({ key, value })
+    produce(
+      scene,
+      kafkaBatch([row('stale', large('a')), row('k1', large('b')), row('k2', 'c')]),
+      kafkaBatch([row('k'.repeat(100_000), large('d'))]),
+      kafkaBatch([row('k3', large('e')), row('k4', large('f'))], 'lz4'),
+      kafkaBatch([row('stale', 'g')]),
+    )
+    await scene.sleep(30_000)
+    const survivors = ['b1300000', 'c1', 'd1300000', 'e1300000', 'f1300000', 'g1']
+    expect(shapesOf(await streamed(scene))).toEqual(survivors)
+    produce(scene, kafkaBatch([row('k1', large('h')), row('k3', 'i'), row('k4', 'j')]))
+    // A periodic pass waits longer the more it would have to copy.
+    await scene.sleep(90_000)
+    scene.cluster.crash(routeOf(scene).leader)
+    const latest = ['c1', 'd1300000', 'g1', 'h1300000', 'i1', 'j1']
+    expect(shapesOf(await streamed(scene))).toEqual(latest)
+    expect(shapesOf(await consumed(scene))).toEqual(latest)
+  }))
+
+test('a large record keeps its place among the many waiting records of its key, through a failover', () =>
+  withLargeRecords(3, async (scene) => {
+    const values = Array.from({ length: 3000 }, (_, at) => (at === 2500 ? large('b') : 'a'))
+    produce(scene, kafkaBatch(values.map((value) => ({ key: 'hot', value }))))
+    produce(scene, kafkaBatch([{ key: 'other', value: 'z' }]))
+    const handled = new Set<number>()
+    let isBlocked = true
+    const options = {
+      group: 'g',
+      retry: { attempts: 1000, backoff: ['1s'] },
+      onError: () => {},
+    } as const
+    const consumer = await scene.client.consume(jobs, options, ({ key, offset }) => {
+      if (key === 'hot' && isBlocked) throw new Error('not yet')
+      handled.add(offset)
+    })
+    await scene.until(() => handled.has(3000))
+    await scene.sleep(1000)
+    scene.cluster.crash(routeOf(scene).leader)
+    await scene.sleep(3000)
+    isBlocked = false
+    await scene.until(() => handled.size > 3000)
+    expect([...handled]).toEqual([3000, ...values.keys()])
+    await consumer.close()
+  }))
+
+test('a lowered limit makes dead letters only of the records that the stored batch does not show to be large', () =>
+  withLargeRecords(1, async (scene) => {
+    const { admin } = scene.client
+    produce(scene, kafkaBatch([{ value: large('a') }]), kafkaBatch([{ value: large('b') }], 'lz4'))
+    await admin.alterTopic(jobs, { maxMessageBytes: mib })
+    expect(shapesOf(await consumed(scene))).toEqual(['a1300000'])
+    expect(await admin.listDeadLetters('g')).toMatchObject([{ offset: 1, attempts: 0 }])
+  }))
+
+test('parking and forwarding carry large records to a topic that allows them, and name one that does not', () =>
+  withLargeRecords(1, async (scene) => {
+    const { admin } = scene.client
+    await admin.createTopic('copies', { partitions: 1 })
+    await consumed(scene)
+    produce(scene, kafkaBatch([{ value: large('a') }]))
+    expect(await admin.parkGroup('g')).toEqual({ count: 1 })
+    expect(await admin.replayParked('g')).toEqual({ count: 1 })
+    await expect(admin.forwardGroup('g', { to: 'copies' })).rejects.toThrow(
+      'jobs/0/0 cannot be forwarded',
+    )
+    await admin.alterTopic('copies', { maxMessageBytes: 2 * mib })
+    expect(await admin.forwardGroup('g', { to: 'copies' })).toEqual({ count: 1 })
+    expect(shapesOf(await streamed(scene, 'copies'))).toEqual(['a1300000'])
+  }))
+
+test('a stream reads large records from many partitions of one node, and a Kafka fetch always gets the first', () =>
+  withLargeRecords(1, async (scene) => {
+    const wide = topic('wide', { codec: 'text' })
+    await scene.client.admin.createTopic(wide, { partitions: 12, maxMessageBytes: 17 * mib })
+    const producer = scene.client.producer()
+    const value = large('a', 6 * mib)
+    await Promise.all(
+      Array.from({ length: 12 }, (_, partition) => producer.send(wide, value, { partition })),
+    )
+    expect(shapesOf(await streamed(scene, 'wide'))).toEqual(new Array(12).fill(`a${6 * mib}`))
+    expect(scene.cluster.events('n1', 'door.slow-consumer')).toEqual([])
+    const fetched = new KafkaTestClient(scene.cluster).fetch('wide', [0, 0], { maxBytes: mib })
+    expect(fetched.map(({ values }) => values.length)).toEqual([1, 0])
+  }))
