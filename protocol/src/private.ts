@@ -331,7 +331,6 @@ export { type CommandFlags, commandWords, shellLine, shellWord } from './errors/
 export type {
   KafkaCommit,
   KafkaGroupDescription,
-  KafkaGroupListing,
   KafkaGroupState,
   KafkaJoin,
   KafkaJoinReply,

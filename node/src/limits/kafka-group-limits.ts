@@ -19,6 +19,15 @@ export const kafkaGroupLimitTable = {
       '(`POLICY_VIOLATION`), and of the offsets in one commit (`INVALID_COMMIT_OFFSET_SIZE`).',
     replicated: true,
   },
+  kafkaSubscriptionBytesMax: {
+    value: 384 * kib,
+    unit: 'bytes',
+    error: 'none',
+    about:
+      'Size of the subscription of one member with `group.protocol=consumer`. Each topic takes 10 bytes, ' +
+      'and its name unless a pattern matches it. More gets `POLICY_VIOLATION`.',
+    replicated: true,
+  },
   kafkaMemberBytesMax: {
     value: 64 * mib,
     unit: 'bytes',
@@ -59,6 +68,19 @@ export const kafkaGroupLimitTable = {
     unit: 'ms',
     error: 'none',
     about: 'How long a Kafka group that was empty waits for a further member.',
+  },
+  kafkaConsumerSessionMs: {
+    value: 45_000,
+    unit: 'ms',
+    error: 'none',
+    about: 'Session timeout of a member with `group.protocol=consumer`.',
+  },
+  kafkaConsumerHeartbeatMs: {
+    value: 3000,
+    unit: 'ms',
+    error: 'none',
+    about:
+      'Heartbeat interval of a member with `group.protocol=consumer`, while its group is stable.',
   },
   kafkaEmptyGroupMs: {
     value: 60_000,

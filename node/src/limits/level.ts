@@ -69,6 +69,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   A reset among the survivors of compaction has `skippedMax`.
  *   Record batches may be as large as `maxStoredLargeBytes`, and an item in a frame between nodes may have a 32-bit length.
  *   The cuts of a sparse cursor include large records.
+ *   Kafka groups may use the consumer protocol, which adds three changes and two kinds of row to `$kafka`.
  *
  * Topic options name their own levels, in protocol/src/options/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

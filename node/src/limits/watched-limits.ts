@@ -332,6 +332,7 @@ void ({
   kafkaGroupRequestsMax: 'drains',
   kafkaOffsetMetadataBytesMax: 'request',
   kafkaPendingOffsetBytesMax: 'request',
+  kafkaSubscriptionBytesMax: 'request',
   kafkaTransactionBytesMax: 'evicts',
   kafkaTransactionalIdsMax: 'evicts',
   kafkaUnreleasedCommitsMax: 'drains',

@@ -109,9 +109,10 @@ function idleGroupsOf({ shared }: GaugeSources, machine: PartitionMachine): Set<
   const stored = machine.part(kafkaGroups)
   const nowMs = shared.held.clusterTimeMs()
   const names = new Set<string>()
-  for (const { group, generation } of stored.groups()) {
+  const memberCounts = stored.memberCounts()
+  for (const { group } of stored.groups()) {
     const isIdle = stored.unchangedForMs(group, nowMs) > limits.groupIdleMs
-    if (isIdle && generation.members.length === 0) names.add(group)
+    if (isIdle && !memberCounts.has(group)) names.add(group)
   }
   return names
 }
@@ -254,8 +255,8 @@ const gauges: { readonly [Name in WatchedLimit]: Gauge | PartitionGauge } = {
     report(bytes, limits.kafkaOffsetBytesMax)
   },
   kafkaMembersMax: (node, report) => {
-    for (const { group, generation } of coordinatorMachine(node)?.part(kafkaGroups).groups() ?? [])
-      report(generation.members.length, limits.kafkaMembersMax, { group })
+    for (const [group, count] of coordinatorMachine(node)?.part(kafkaGroups).memberCounts() ?? [])
+      report(count, limits.kafkaMembersMax, { group })
   },
   kafkaMemberBytesMax: ({ shared }, report) =>
     report(shared.kafka.coordinator?.groups?.memoryBytes ?? 0, limits.kafkaMemberBytesMax),

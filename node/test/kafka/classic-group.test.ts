@@ -224,7 +224,7 @@ describe('a static member', () => {
     rig.pass(30_000)
     expect(follower.joined).toMatchObject({ leader: 'm2', members: { length: 2 } })
     expect(rig.member(instance).leave()).toBe(0)
-    expect(rig.groups.membersOf('g')).toHaveLength(1)
+    expect(rig.groups.describe('g')?.members).toHaveLength(1)
   })
 })
 
@@ -290,7 +290,7 @@ describe('the limits', () => {
     for (const member of members) member.join()
     expect(leader.sync(() => new Uint8Array(920))).toBe(0)
     rig.failOver()
-    expect(rig.groups.membersOf('g')).toHaveLength(1000)
+    expect(rig.groups.describe('g')?.members).toHaveLength(1000)
   })
 
   test('bound the members of all groups, and expired members make room again', () => {

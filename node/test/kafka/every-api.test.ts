@@ -212,9 +212,16 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
   Heartbeat: [asMember((by) => by.request('Heartbeat', stranger))],
   LeaveGroup: [asMember((by) => by.request('LeaveGroup', { groupId, members: [stranger] }))],
   ConsumerGroupHeartbeat: [
+    asMember((by) => by.request('ConsumerGroupHeartbeat', { ...stranger, memberEpoch: 1 })),
     {
-      ...asMember((by) => by.request('ConsumerGroupHeartbeat', { ...stranger, memberEpoch: 1 })),
-      allowed: 'UNSUPPORTED_VERSION',
+      ...asMember((by) =>
+        by.request('ConsumerGroupHeartbeat', {
+          ...stranger,
+          memberEpoch: 1,
+          subscribedTopicNames: ['orders'],
+        }),
+      ),
+      needs: ['group readers', 'consume orders'],
     },
   ],
   ConsumerGroupDescribe: [

@@ -81,11 +81,6 @@ export interface KafkaGroupDescription {
   })[]
 }
 
-export interface KafkaGroupListing
-  extends Pick<KafkaGroupDescription, 'groupState' | 'protocolType'> {
-  readonly groupId: string
-}
-
 /** Lists partitions by topic, with further fields for each partition. */
 export type KafkaPartitions<Fields = unknown> = readonly {
   readonly name: string
@@ -146,7 +141,10 @@ export const kafkaGroupOperations = {
     'consume',
     "Waits for a member's assignment, which the group leader sends with the same operation.",
   ),
-  'kafka-heartbeat': ofGroup('consume', "Extends a member's session."),
+  'kafka-heartbeat': ofGroup(
+    'consume',
+    "Extends a member's session. Under the consumer protocol, members also join and leave with it.",
+  ),
   'kafka-leave-group': {
     ...ofGroup<Leaving>('consume', 'Removes members from a group.'),
     changes: removedInstances,

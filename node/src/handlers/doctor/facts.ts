@@ -146,6 +146,7 @@ export function factsOf(
     handlers: Math.max(...all.map(({ handlers }) => handlers)),
     silent: all.find(({ silent }) => silent !== undefined)?.silent,
     kafkaState: all.find(({ kafkaState }) => kafkaState !== undefined)?.kafkaState,
+    kafkaWaiting: all.find(({ kafkaWaiting }) => kafkaWaiting !== undefined)?.kafkaWaiting,
     recordsWithoutCommit: sum(all.map(({ recordsWithoutCommit = 0 }) => recordsWithoutCommit)),
     stalledPartitions: all
       .flatMap(({ stalledPartitions = [] }) => stalledPartitions)

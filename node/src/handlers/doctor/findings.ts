@@ -48,7 +48,7 @@ import {
   retryClause,
   timeoutAdvice,
 } from './failures.ts'
-import { kafkaFindings, partlyCommitted } from './kafka-groups.ts'
+import { changingProtocol, kafkaFindings, partlyCommitted } from './kafka-groups.ts'
 import { disksFull, intakeRefuses, limitFindings, walBehind } from './refusals.ts'
 import { neverMs } from './summary.ts'
 import { thresholds } from './thresholds.ts'
@@ -318,6 +318,7 @@ function healthy(facts: Facts): Finding {
     ...(sums.parked > 0 ? [replayParked({ ...facts, group })] : []),
   ].map(inline)
   const cause = notes.filter(Boolean).join('; ')
+  if (facts.kafkaWaiting) return changingProtocol({ ...facts, group }, 'healthy', cause)
   if (facts.recordsWithoutCommit) return partlyCommitted({ ...facts, group }, cause)
   if (replays.length === 0) {
     const advice = matchesNone ? filterAdvice({ ...facts, group }) : 'nothing to do'

@@ -31,6 +31,21 @@ export function partlyCommitted(facts: GroupFacts, state: string): Finding {
   })
 }
 
+/** Describes a group that has members of both group protocols, so that some of them get no partitions. */
+export function changingProtocol(
+  facts: GroupFacts,
+  verdict: 'healthy' | 'too-few-members',
+  state: string,
+): Finding {
+  const { count = 0, protocol } = facts.kafkaWaiting ?? {}
+  const other = protocol === 'classic' ? 'consumer' : 'classic'
+  return finding(verdict, {
+    cause: `${state}; ${counted(count, 'member')} with group.protocol=${protocol} ${count === 1 ? 'waits' : 'wait'} without partitions`,
+    advice: `finish the deploy; the waiting members get the partitions when the last member with group.protocol=${other} has left`,
+    look: describe(facts),
+  })
+}
+
 /** Returns `group describe`, or `group ls` if the name has control characters, which are not safe to print or paste. */
 function describe({ group: { name } }: GroupFacts): Command {
   return printable(name) === name ? command('group describe', name) : command('group ls')
@@ -86,6 +101,7 @@ function behind(facts: GroupFacts): Finding | undefined {
   const { ageMs = 0, lags, sums, memberCount } = facts
   if (ageMs < thresholds.kafkaCommitMs || isCatchingUp(facts)) return undefined
   const cause = `the Kafka group is ${counted(sums.lag, 'record')} and ${roughDurationText(ageMs)} behind`
+  if (facts.kafkaWaiting) return changingProtocol(facts, 'too-few-members', cause)
   const look = describe(facts)
   const [[partition, lag] = [0, 0]] = most(lags, ([, records]) => records)
   if (lags.length > 1 && lag >= thresholds.hotPartitionShare * sums.lag) {

@@ -88,6 +88,8 @@ const factsSchema = s.inline({
   silent: s.optionalOrUndefined(s.inline({ process: s.text, silentMs: s.number })),
   /** The state of a Kafka group, such as `Stable`. Only its coordinator reports it. */
   kafkaState: s.optionalOrUndefined(s.text),
+  /** The members of a Kafka group that wait for those of the other protocol to leave, and their own `group.protocol`. */
+  kafkaWaiting: s.optionalOrUndefined(s.inline({ count: s.integer, protocol: s.text })),
   /** The partitions in which a Kafka group has records waiting, but its offset has not advanced for `kafkaCommitMs`. */
   stalledPartitions: s.optionalOrUndefined(s.list(s.integer)),
   /** The number of records in the partitions for which a Kafka group has no committed offset at all. */
@@ -287,6 +289,7 @@ function ofGroup(
     members: firstWithin(members, listBytesMax),
     silent: groups.silentOf(groupId),
     kafkaState: kafka?.state,
+    kafkaWaiting: kafka?.waiting,
     ...(recordsWithoutCommit > 0 && { recordsWithoutCommit }),
     ...(stalledPartitions.length > 0 && {
       stalledPartitions: stalledPartitions.map(({ partition }) => partition),

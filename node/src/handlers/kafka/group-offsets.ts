@@ -5,6 +5,7 @@ import { type PartitionName, QuorateError } from '@quorate/protocol'
 import {
   groupBy,
   type KafkaCommit,
+  type KafkaMembership,
   type KafkaOutcome,
   type KafkaPartitions,
   utf8ByteLength,
@@ -14,8 +15,7 @@ import type { AnyRequest } from '../../api/request.ts'
 import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import { limits } from '../../limits/limits.ts'
 import { isAddedAfter } from '../../metadata/state.ts'
-import { subscribedTopics } from '../../partition/kafka/consumer-protocol.ts'
-import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
+import { type GroupDirectory, noMember } from '../../partition/kafka/group-directory.ts'
 import type { TransactionDirectory } from '../../partition/kafka/transaction-directory.ts'
 import type { CommittedOffset } from '../../partition/parts/kafka-change.ts'
 import { sleep, type Task } from '../../scheduling/task.ts'
@@ -32,7 +32,13 @@ import { auditMoves, type OffsetMove } from './offset-audit.ts'
 import { attempt, type KafkaCall, oneOperation, serveEach } from './operations.ts'
 import { protocolOf, registerKafkaGroup, unregisterKafkaGroup } from './registration.ts'
 import type { KafkaAdapters, SessionExchange } from './session.ts'
-import { findKafkaTopic, kafkaNameOf, topicRefusal, visibleKafkaTopic } from './topic-names.ts'
+import {
+  findKafkaTopic,
+  kafkaNameOf,
+  topicNamer,
+  topicRefusal,
+  visibleKafkaTopic,
+} from './topic-names.ts'
 
 type Context = Authorizing & Needs<'host' | 'kafka' | 'metadataLog' | 'peers'>
 /** A partition of a request, with its error code so far. `topicId` is 0 if the topic is unknown or not permitted. */
@@ -189,11 +195,16 @@ function wantedByGroup(
   return byGroup
 }
 
+interface FetchOptions {
+  readonly requireStable: boolean
+  readonly sender: KafkaMembership
+}
+
 function* fetchOffsets(
   exchange: SessionExchange,
   group: string,
   wanted: Wanted,
-  requireStable: boolean,
+  options: FetchOptions,
 ): Task<FetchedGroup> {
   const topics =
     wanted &&
@@ -207,9 +218,9 @@ function* fetchOffsets(
     const none = { committedOffset: -1, metadata: '', errorCode: NONE }
     return { groupId: group, errorCode: NONE, topics: withEach(topics ?? [], none) }
   }
-  const body = { topics, requireStable }
+  const body = { ...options, topics }
   const outcome = yield* attempt(exchange, 'kafka-fetch-offsets', { group, body }, handleFetch)
-  if ('value' in outcome) return { groupId: group, errorCode: NONE, topics: outcome.value }
+  if ('value' in outcome) return { ...outcome.value, groupId: group }
   const errorCode = groupErrorOf(outcome.error)
   // Version 1 of OffsetFetch has no top-level error code, so report the error for each requested partition.
   const failed = exchange.version === 1 ? (topics ?? []) : []
@@ -223,31 +234,31 @@ function* fetchOffsets(
 /** With `requireStable`, a partition for which an open transaction has an offset gets UNSTABLE_OFFSET_COMMIT. */
 function* handleFetch(
   context: Context,
-  request: KafkaCall<{
-    readonly topics: KafkaPartitions | undefined
-    readonly requireStable: boolean
-  }>,
-): Task<FetchedGroup['topics']> {
+  request: KafkaCall<FetchOptions & { readonly topics: KafkaPartitions | undefined }>,
+): Task<Omit<FetchedGroup, 'groupId'>> {
   const { group, body } = request
   // Stale metadata could hide the offsets of a new topic, or return those of a deleted topic with the same name.
   yield* whileCoordinating(context, synchronize(context))
   const asked = body.topics && (yield* resolve(context, request, 'describe', body.topics))
   let unstable = new Map<string, PartitionName>()
+  let refusal: number = NONE
   let committedTopics: ReadonlySet<number> = new Set()
   const found: readonly FoundOffset[] =
     protocolOf(context, group) === 'native'
       ? yield* whileCoordinating(context, nativeOffsets(context, group))
       : yield* askCoordinator(context, (groups, transactions) => {
+          refusal = groups.admitFetch(group, body.sender)
           if (body.requireStable) unstable = transactions.unstable(group)
           committedTopics = groups.committedTopics(group)
           return asked
             ? withoutError(asked).flatMap((each) => groups.offsetAt(group, each) ?? [])
             : groups.offsetsOf(group)
         })
+  if (refusal !== NONE) return { errorCode: refusal, topics: [] }
   const all = [...startsInAddedPartitions(context, group, committedTopics), ...found]
   const byKey = new Map<string, FoundOffset>(all.map((each) => [shardKey(each), each]))
   for (const [key, partition] of unstable) byKey.set(key, partition)
-  return (asked ?? visiblePartitions(context, request, [...byKey.values()])).map(
+  const topics = (asked ?? visiblePartitions(context, request, [...byKey.values()])).map(
     ({ name, partitions }) => ({
       name,
       partitions: partitions.map((each) => {
@@ -264,6 +275,7 @@ function* handleFetch(
       }),
     }),
   )
+  return { errorCode: NONE, topics }
 }
 
 /**
@@ -327,7 +339,7 @@ function* handleDelete(
     if (found === undefined) return new QuorateError('QUORATE_UNKNOWN_GROUP')
     if (found.members.length > 0 && found.protocolType !== 'consumer')
       return new QuorateError('QUORATE_GROUP_IN_USE')
-    const subscribed = subscribedTopics(groups.membersOf(group))
+    const subscribed = groups.subscribedTopics(group, topicNamer(context))
     for (const each of withoutError(topics.filter(({ name }) => subscribed?.has(name) ?? true)))
       each.errorCode = kafkaErrors.GROUP_SUBSCRIBED_TO_TOPIC
     transactions.withdraw(group, withoutError(topics))
@@ -358,8 +370,18 @@ export const groupOffsetAdapters = {
 
   *OffsetFetch(exchange, request) {
     const wanted = wantedByGroup(exchange.version >= 8 ? request.groups : [request])
+    const senders = new Map(
+      request.groups.map(({ groupId, memberId, memberEpoch }) => [
+        groupId,
+        { ...noMember, memberId: memberId ?? '', generationId: memberEpoch },
+      ]),
+    )
+    const { requireStable } = request
     const groups = yield* serveEach(exchange, wanted.keys(), (group) =>
-      fetchOffsets(exchange, group, wanted.get(group), request.requireStable),
+      fetchOffsets(exchange, group, wanted.get(group), {
+        requireStable,
+        sender: senders.get(group) ?? noMember,
+      }),
     )
     return { ...groups[0], groups }
   },

@@ -4,7 +4,7 @@
 // cause a huge response.
 
 import { QuorateError } from '@quorate/protocol'
-import type { KafkaGroupDescription, KafkaJoin } from '@quorate/protocol/private'
+import type { KafkaGroupDescription } from '@quorate/protocol/private'
 import { groupErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import { refusedJoin, refusedSync } from '../../partition/kafka/classic-group.ts'
@@ -28,6 +28,7 @@ import { brokerOf } from './metadata.ts'
 import { attempt, type KafkaCall, oneOperation, serveEach } from './operations.ts'
 import { nativeGroupNames, protocolOf, unregisterKafkaGroup } from './registration.ts'
 import type { KafkaAdapters, SessionExchange } from './session.ts'
+import { visibleTopicNamer } from './topic-names.ts'
 
 type Context = Needs<'cluster' | 'guard' | 'host' | 'kafka' | 'metadata' | 'metadataLog'>
 
@@ -94,8 +95,8 @@ function* findCoordinator(exchange: SessionExchange, keyType: number) {
  * Returns a member id in Kafka's format, a name followed by a UUID. The id is random, because a counter could repeat
  * the id of a running consumer after a failover or a restore.
  */
-function newMemberId({ host }: Needs<'host'>, { groupInstanceId, clientId }: KafkaJoin): string {
-  const prefix = [...(groupInstanceId ?? clientId)].slice(0, idPrefixLengthMax).join('')
+export function newMemberId({ host }: Needs<'host'>, name: string): string {
+  const prefix = [...name].slice(0, idPrefixLengthMax).join('')
   const random = (digits: number): string =>
     host
       .draw('kafka-member', 16 ** digits)
@@ -115,7 +116,7 @@ function* handleJoin(
     return refusedJoin(kafkaErrors.INCONSISTENT_GROUP_PROTOCOL, body.memberId)
   const { version, clientId } = exchange
   const join = { ...body, version, clientId, clientHost: hostOf(caller) }
-  const newId = newMemberId(context, join)
+  const newId = newMemberId(context, join.groupInstanceId ?? clientId)
   return yield* awaitCoordinator(context, caller, (groups, answer) =>
     groups.join(group, join, newId, answer),
   )
@@ -123,12 +124,15 @@ function* handleJoin(
 
 function* describe(
   context: Context & Authorizing,
-  { caller, group, body }: KafkaCall<KafkaRequest<'DescribeGroups'>>,
+  request: KafkaCall<KafkaRequest<'DescribeGroups'>>,
 ) {
+  const { caller, group, body } = request
+  const nameOf = visibleTopicNamer(context, request)
   const found =
     protocolOf(context, group) === 'native'
       ? nativeGroup
-      : ((yield* askCoordinator(context, (groups) => groups.describe(group))) ?? unknownGroup)
+      : ((yield* askCoordinator(context, (groups) => groups.describe(group, nameOf))) ??
+        unknownGroup)
   if (!body.includeAuthorizedOperations) return found
   return { ...found, authorizedOperations: operationsOnGroup(context, caller, group) }
 }
@@ -154,10 +158,9 @@ function* handleList(
   const hasType = filterOf(request.body.typesFilter)
   const groups = [
     ...listed.filter(({ groupId }) => !native.has(groupId)),
-    ...Array.from(native, (groupId) => ({ ...nativeGroup, groupId })),
+    ...Array.from(native, (groupId) => ({ ...nativeGroup, groupId, groupType: 'classic' })),
   ]
     .filter(({ groupId }) => seesGroup(context, request, groupId))
-    .map((group) => ({ ...group, groupType: 'classic' }))
     .filter(({ groupState, groupType }) => hasState(groupState) && hasType(groupType))
   return { errorCode: NONE, groups }
 }

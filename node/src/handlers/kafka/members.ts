@@ -6,13 +6,15 @@ import { assignedPartitions } from '../../partition/kafka/consumer-protocol.ts'
 import type { Needs } from '../common/context.ts'
 import { groupAtTopic } from '../common/group-lookup.ts'
 import { cutText } from '../common/page.ts'
-import { kafkaNameOf } from './topic-names.ts'
+import { kafkaNameOf, topicNamer } from './topic-names.ts'
 
 interface KafkaMembers {
   /** The state of the group as Kafka names it, such as `Stable`, or `Standalone` if it has never had a member. */
   readonly state: string
   /** All members of the group, whichever topics they consume. */
   readonly members: readonly GroupMember[]
+  /** The members that get no partitions until those of the other protocol have left, if there are any. */
+  readonly waiting: { readonly count: number; readonly protocol: string } | undefined
   /** Returns for each partition of the topic the index of the member that it is assigned to, or -1. */
   owners(): number[]
 }
@@ -31,13 +33,17 @@ export function kafkaMembersHere(
   const record = context.metadata().groupById(groupId)
   const groups = record?.protocol === 'kafka' ? context.kafka.coordinator?.groups : undefined
   if (record === undefined || groups === undefined) return undefined
-  const group = groups.describe(record.name)
+  const group = groups.describe(record.name, topicNamer(context))
   const members = group?.members ?? []
+  const count = members.filter(({ isWaiting }) => isWaiting).length
+  const protocol = group?.groupType === 'classic' ? 'consumer' : 'classic'
+  const waitNote = `, waiting for the members with group.protocol=${group?.groupType} to leave`
   return {
+    waiting: count === 0 ? undefined : { count, protocol },
     state: group?.protocolType ? group.groupState : 'Standalone',
-    members: members.map(({ memberId, groupInstanceId, clientId, clientHost }) => ({
+    members: members.map(({ memberId, groupInstanceId, clientId, clientHost, isWaiting }) => ({
       member: memberId.slice(-nameLengthMax),
-      process: `${cutText(groupInstanceId ?? clientId, nameLengthMax)} at ${clientHost.replace(/^\//, '')}`,
+      process: `${cutText(groupInstanceId ?? clientId, nameLengthMax)} at ${clientHost.replace(/^\//, '')}${isWaiting ? waitNote : ''}`,
       working: 0,
       concurrency: 1,
     })),

@@ -34,7 +34,7 @@ import {
   registerKafkaGroup,
   unregisterKafkaGroup,
 } from './registration.ts'
-import { findKafkaTopic, kafkaNameOf } from './topic-names.ts'
+import { findKafkaTopic, kafkaNameOf, topicNamer } from './topic-names.ts'
 
 type Context = Needs<'cluster' | 'host' | 'kafka' | 'metadata' | 'metadataLog' | 'peers'>
 
@@ -208,9 +208,11 @@ export function* mirrorGroups(context: Context, names: readonly string[]): Task<
     names.map(
       (name): GroupOffsets => ({
         name,
-        hasMembers: groups.membersOf(name).length > 0,
+        hasMembers: groups.hasMembers(name),
         byTopic: groupBy(groups.offsetsOf(name), ({ topicId }) => topicId),
-        assignment: context.cluster.level.has(sizeLevel) ? groups.assignmentOf(name) : undefined,
+        assignment: context.cluster.level.has(sizeLevel)
+          ? groups.assignmentOf(name, topicNamer(context))
+          : undefined,
       }),
     ),
   )

@@ -8,6 +8,7 @@ import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { DispatchWithHandler } from '../common/context.ts'
 import { HeldContents } from './held-contents.ts'
 import type { RefusedBatch } from './produce.ts'
+import { SubscriptionLookup } from './subscriptions.ts'
 import { UnknownProducers } from './unknown-producers.ts'
 import type { WriteWindow } from './write-window.ts'
 
@@ -30,6 +31,7 @@ interface Session extends SharedState {
    * on. Some clients always list their partitions in the same order, and rely on the broker to rotate them.
    */
   nextFetched: ShardId | undefined
+  readonly subscriptions: SubscriptionLookup
 }
 
 /** The context of one Kafka request, together with the state that its connection keeps between requests. */
@@ -61,6 +63,7 @@ export function kafkaSessions(
       refusedBatches: new Map(),
       unknownProducers: new UnknownProducers(),
       nextFetched: undefined,
+      subscriptions: new SubscriptionLookup(),
     }
     return (api, exchange, request) => adapters[api]({ ...exchange, session }, request)
   }

@@ -51,6 +51,25 @@ export function kafkaNameOf({ name }: Pick<TopicMetadata, 'name'>): string {
   return isLetterTopic(name) ? `__${name.slice(1)}` : name
 }
 
+/** Returns a function that gives the Kafka name of a topic id, or undefined if the topic does not exist. */
+export function topicNamer(context: Needs<'metadata'>): (topicId: number) => string | undefined {
+  return (topicId) => {
+    const topic = context.metadata().topicById(topicId)
+    return topic && kafkaNameOf(topic)
+  }
+}
+
+/** Works like `topicNamer`, but also leaves out the topics that the caller may not describe. */
+export function visibleTopicNamer(
+  context: Authorizing,
+  request: AnyRequest,
+): (topicId: number) => string | undefined {
+  return (topicId) => {
+    const topic = visibleKafkaTopic(context, request, topicId)
+    return topic && kafkaNameOf(topic)
+  }
+}
+
 /**
  * Returns a topic's UUID, which is the id of the cluster that created the topic followed by the topic's id. It stays
  * the same when the topic is restored into a new cluster.

@@ -25,7 +25,7 @@ import type {
 import { kafkaErrors } from '../../api/kafka-errors.ts'
 import { limits } from '../../limits/limits.ts'
 import { type AssignedMember, type Generation, memberBytes } from '../parts/kafka-change.ts'
-import { subscribedTopics } from './consumer-protocol.ts'
+import { assignmentBytes, subscribedTopics } from './consumer-protocol.ts'
 import { type LiveMember, MemberSet } from './member-set.ts'
 
 export interface ClassicGroupHost {
@@ -33,12 +33,17 @@ export interface ClassicGroupHost {
   log(generation: Generation): void
   /** Returns by how much the group's `memoryBytes` may grow. */
   roomBytes(): number
+  /** Returns true while the partitions belong to the consumer protocol. Members then get an empty assignment. */
+  mustWait(): boolean
+  /** Called when the assignments of a new generation have been logged, and before they are sent. */
+  assigned(): void
 }
 
 type AnswerJoin = (reply: KafkaJoinReply) => void
 
 const { NONE, POLICY_VIOLATION, REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID } = kafkaErrors
 const noBytes = new Uint8Array()
+const emptyAssignment = assignmentBytes(new Map())
 const sessionTimeoutMs = { min: 1000, max: 30 * 60_000 }
 const protocolsMax = 16
 const nameLengthMax = 255
@@ -203,6 +208,11 @@ export class ClassicGroup {
     return codes
   }
 
+  /** Makes all members join again, if there are any. */
+  rebalance(): void {
+    if (this.#state !== 'Empty') this.#prepareRebalance()
+  }
+
   /** Removes the members and pending ids that have timed out, and ends a rebalance phase whose deadline has passed. */
   tick(): void {
     const nowMs = this.#host.nowMs()
@@ -232,7 +242,7 @@ export class ClassicGroup {
         clientId: record.clientId,
         clientHost: record.clientHost,
         memberMetadata: isStable ? this.#metadataOf(record) : noBytes,
-        memberAssignment: isStable ? record.assignment : noBytes,
+        memberAssignment: isStable ? this.#assignmentOf(record) : noBytes,
       })),
     }
   }
@@ -467,6 +477,7 @@ export class ClassicGroup {
       this.#members.update(member, { ...member.record, assignment: assigned(member.record) })
     this.#state = 'Stable'
     this.#logCurrent()
+    this.#host.assigned()
     for (const member of members) this.#sendAssignment(member)
   }
 
@@ -477,9 +488,13 @@ export class ClassicGroup {
       errorCode: NONE,
       protocolType,
       protocolName,
-      assignment: member.record.assignment,
+      assignment: this.#assignmentOf(member.record),
     })
     this.#answered(member)
+  }
+
+  #assignmentOf({ assignment }: AssignedMember): Uint8Array {
+    return this.#host.mustWait() ? emptyAssignment : assignment
   }
 
   #logCurrent(): void {

@@ -1,7 +1,8 @@
-// Reads the subscriptions and assignments of groups with the protocol type `consumer`. Clients write these bytes, so they
-// may be malformed. Every version of both formats begins with its version number and a list of topics.
+// Reads and writes the subscriptions and assignments of classic groups with the protocol type `consumer`. Clients write
+// these bytes too, so they may be malformed. Every version of both formats begins with its version number and a list of
+// topics.
 
-import { FieldReader, QuorateError } from '@quorate/protocol'
+import { FieldReader, FieldWriter, QuorateError } from '@quorate/protocol'
 import type { KafkaMember } from '@quorate/protocol/private'
 
 /** Returns the topics to which the members subscribe, or undefined if a subscription is malformed. */
@@ -21,6 +22,34 @@ export function assignedPartitions(assignment: Uint8Array): Map<string, number[]
     if (partitions.length > 0) byTopic.set(name, partitions)
   })
   return isValid ? byTopic : new Map()
+}
+
+export function subscriptionBytes(topics: readonly string[]): Uint8Array {
+  return writeTopics(topics, () => {})
+}
+
+export function assignmentBytes(byTopic: ReadonlyMap<string, readonly number[]>): Uint8Array {
+  return writeTopics([...byTopic.keys()], (name, fields) => {
+    const partitions = byTopic.get(name) ?? []
+    fields.uint32(partitions.length)
+    for (const partition of partitions) fields.uint32(partition)
+  })
+}
+
+/** Writes version 0 of a format, without user data. It calls `write` after the name of each topic. */
+function writeTopics(
+  names: readonly string[],
+  write: (name: string, fields: FieldWriter) => void,
+): Uint8Array {
+  const fields = new FieldWriter(64)
+  fields.uint16(0)
+  fields.uint32(names.length)
+  for (const name of names) {
+    fields.string(name)
+    write(name, fields)
+  }
+  fields.uint32(0)
+  return fields.finish()
 }
 
 /** Calls `read` after the name of each topic. Returns false if the bytes are malformed. */

@@ -27,6 +27,7 @@ import { kafkaChangeBytes } from '../parts/kafka-change.ts'
 import { kafkaGroups } from '../parts/kafka-groups.ts'
 import { type TransactionalIdRow, transactionalIds } from '../parts/kafka-transactions.ts'
 import type { LeaderContext, LeaderService } from '../service/leader-service.ts'
+import type { ConsumerHeartbeat, ConsumerReply } from './consumer-heartbeat.ts'
 import { GroupDirectory } from './group-directory.ts'
 import { TransactionDirectory } from './transaction-directory.ts'
 
@@ -114,7 +115,9 @@ export class CoordinatorService implements LeaderService {
    * A read-only view of the groups, for reports. Unlike `ask`, it writes no log entry, so it may be out of date, or
    * show changes that never commit.
    */
-  get groups(): Pick<GroupDirectory, 'describe' | 'size' | 'memoryBytes'> | undefined {
+  get groups():
+    | Pick<GroupDirectory, 'describe' | 'consumersOf' | 'size' | 'memoryBytes'>
+    | undefined {
     return this.#groups
   }
   /** True if `GroupDirectory.takeChanged` would return a group. */
@@ -163,6 +166,11 @@ export class CoordinatorService implements LeaderService {
    */
   acceptsHeartbeat(group: string, request: KafkaMembership): boolean {
     return this.#groups?.heartbeat(group, request) === kafkaErrors.NONE
+  }
+
+  /** Works like `acceptsHeartbeat` for the consumer protocol. Returns undefined if the caller must use `ask`. */
+  keepAlive(group: string, request: ConsumerHeartbeat): ConsumerReply | undefined {
+    return this.#groups?.keepAlive(group, request)
   }
 
   /** Returns the applied row of a transactional id. It may be stale, unless a quorum has just confirmed this leader. */

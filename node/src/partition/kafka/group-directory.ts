@@ -4,20 +4,19 @@
 
 import type { PartitionName } from '@quorate/protocol'
 import type {
-  KafkaGroupDescription,
-  KafkaGroupListing,
   KafkaJoin,
   KafkaJoinReply,
   KafkaLeaveReply,
-  KafkaMember,
   KafkaMemberName,
   KafkaMembership,
   KafkaSync,
   KafkaSyncReply,
 } from '@quorate/protocol/private'
+import { groupBy } from '@quorate/protocol/private'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
 import { limits } from '../../limits/limits.ts'
 import { required } from '../../observe/invariants.ts'
+import { type ConsumerMember, noHead } from '../parts/consumer-change.ts'
 import {
   type CommittedOffset,
   type Generation,
@@ -26,8 +25,23 @@ import {
   noGeneration,
 } from '../parts/kafka-change.ts'
 import type { StoredKafkaGroups } from '../parts/kafka-groups.ts'
-import { ClassicGroup, refusedJoin, refusedSync } from './classic-group.ts'
-import { assignedPartitions } from './consumer-protocol.ts'
+import { refusedJoin, refusedSync } from './classic-group.ts'
+import type { ConsumerGroup } from './consumer-group.ts'
+import {
+  type ConsumerHeartbeat,
+  type ConsumerReply,
+  refused,
+  specialEpochs,
+} from './consumer-heartbeat.ts'
+import { assignedPartitions, subscribedTopics } from './consumer-protocol.ts'
+import {
+  describeGroup,
+  type GroupDescription,
+  type MemberClient,
+  ownersOf,
+  type TopicNamer,
+} from './group-description.ts'
+import { KafkaGroup } from './kafka-group.ts'
 
 export interface GroupDirectoryHost {
   /** The stored state, which includes every change that was passed to `log`. */
@@ -42,7 +56,7 @@ export interface GroupDirectoryHost {
 /** Says which members read which partitions. During a rebalance, it describes the previous generation. */
 export interface GroupAssignment extends AssignmentTimes {
   /** The member that each partition is assigned to, by the topic's Kafka name and the partition. */
-  readonly owners: ReadonlyMap<string, ReadonlyMap<number, KafkaMember>>
+  readonly owners: ReadonlyMap<string, ReadonlyMap<number, MemberClient>>
 }
 
 interface AssignmentTimes {
@@ -52,11 +66,20 @@ interface AssignmentTimes {
   readonly assignedMs: number
 }
 
+interface GroupListing {
+  readonly groupId: string
+  readonly groupState: string
+  readonly groupType: KafkaGroup['type']
+  readonly protocolType: string
+  /** The time since an empty group last had a member or a commit. */
+  readonly emptyForMs: number | undefined
+}
+
 interface Group {
-  /** It is defined if the last logged generation assigns partitions to consumers. */
+  /** It is defined if the logged state assigns partitions to consumers. */
   assigned: AssignmentTimes | undefined
   readonly name: string
-  readonly machine: ClassicGroup
+  readonly machine: KafkaGroup
   /** An index of the stored offsets, by topic id and partition. Invariant: no inner map is empty. */
   readonly offsets: Map<number, Map<number, CommittedOffset>>
 }
@@ -81,7 +104,13 @@ export class GroupDirectory {
 
   constructor(host: GroupDirectoryHost) {
     this.#host = host
-    for (const { group, generation } of host.stored.groups()) this.#create(group, generation)
+    const consumers = groupBy([...host.stored.consumers()], ({ group }) => group)
+    for (const { group, generation } of host.stored.groups())
+      this.#create(
+        group,
+        generation,
+        consumers.get(group)?.map(({ member }) => member),
+      )
     for (const { group, committed } of host.stored.offsets())
       this.#index(
         required(this.#groups.get(group), 'an offset belongs to a stored group'),
@@ -110,36 +139,49 @@ export class GroupDirectory {
     return names
   }
 
-  /** Lists all groups. `emptyForMs` is the time since an empty group last had a member or a commit. */
-  list(): (KafkaGroupListing & { readonly emptyForMs: number | undefined })[] {
+  list(): GroupListing[] {
     return Array.from(this.#groups.values(), (group) => ({
       groupId: group.name,
       groupState: group.machine.state,
+      groupType: group.machine.type,
       protocolType: group.machine.protocolType,
       emptyForMs: this.#emptyForMs(group),
     }))
   }
 
-  describe(name: string): KafkaGroupDescription | undefined {
-    return this.#groups.get(name)?.machine.describe()
-  }
-
-  membersOf(name: string): readonly KafkaMember[] {
-    return this.#groups.get(name)?.machine.records() ?? []
-  }
-
-  assignmentOf(name: string): GroupAssignment | undefined {
+  /** Describes a group of either protocol. Without `nameOf`, members of the consumer protocol are shown without topics. */
+  describe(name: string, nameOf: TopicNamer = () => undefined): GroupDescription | undefined {
     const group = this.#groups.get(name)
-    if (group?.assigned === undefined) return undefined
-    const owners = new Map<string, Map<number, KafkaMember>>()
-    for (const member of group.machine.records()) {
-      for (const [topic, partitions] of assignedPartitions(member.assignment)) {
-        const ofTopic = owners.get(topic) ?? new Map<number, KafkaMember>()
-        for (const partition of partitions) ofTopic.set(partition, member)
-        owners.set(topic, ofTopic)
-      }
-    }
-    return { ...group.assigned, owners }
+    return group && describeGroup(group.machine, nameOf)
+  }
+
+  /** Returns a read-only view of a group's members under the consumer protocol. */
+  consumersOf(
+    name: string,
+  ): Pick<ConsumerGroup, 'head' | 'state' | 'assignor' | 'record' | 'records'> | undefined {
+    return this.#groups.get(name)?.machine.consumers
+  }
+
+  hasMembers(name: string): boolean {
+    return this.#groups.get(name)?.machine.isEmpty === false
+  }
+
+  /** Returns the topics to which a group's members subscribe, or undefined if a subscription is malformed. */
+  subscribedTopics(name: string, nameOf: TopicNamer): Set<string> | undefined {
+    const machine = this.#groups.get(name)?.machine
+    const names = subscribedTopics(machine?.classic.records() ?? [])
+    for (const { subscription, topics } of machine?.consumers.records() ?? [])
+      for (const topic of [
+        ...subscription.names,
+        ...Array.from(topics.partitionCounts.keys(), nameOf),
+      ])
+        if (topic !== undefined) names?.add(topic)
+    return names
+  }
+
+  assignmentOf(name: string, nameOf: TopicNamer): GroupAssignment | undefined {
+    const group = this.#groups.get(name)
+    return group?.assigned && { ...group.assigned, owners: ownersOf(group.machine, nameOf) }
   }
 
   /** Returns the names of the groups whose members read partitions, but have committed nothing. */
@@ -178,11 +220,36 @@ export class GroupDirectory {
   sync(name: string, request: KafkaSync, answer: (reply: KafkaSyncReply) => void): void {
     const group = this.#groups.get(name)
     if (group === undefined) answer(refusedSync(UNKNOWN_MEMBER_ID))
-    else this.#step(group, (machine) => machine.sync(request, answer))
+    else this.#step(group, (machine) => machine.classic.sync(request, answer))
   }
 
   heartbeat(name: string, request: KafkaMembership): number {
-    return this.#groups.get(name)?.machine.heartbeat(request) ?? UNKNOWN_MEMBER_ID
+    return this.#groups.get(name)?.machine.classic.heartbeat(request) ?? UNKNOWN_MEMBER_ID
+  }
+
+  /** Handles ConsumerGroupHeartbeat. The caller must have checked that the cluster has `sizeLevel`. */
+  consumerHeartbeat(name: string, request: ConsumerHeartbeat): ConsumerReply {
+    const joins = request.memberEpoch === specialEpochs.join
+    const group = joins ? this.#findOrCreate(name) : this.#groups.get(name)
+    if (group !== undefined)
+      return this.#step(group, (machine) => machine.consumerHeartbeat(request))
+    return joins
+      ? refused('POLICY_VIOLATION', `the cluster has ${limits.kafkaGroupsMax} Kafka groups`)
+      : refused('UNKNOWN_MEMBER_ID', 'the group has no members')
+  }
+
+  /** See `ConsumerGroup.keepAlive`. */
+  keepAlive(name: string, request: ConsumerHeartbeat): ConsumerReply | undefined {
+    return this.#groups.get(name)?.machine.consumers.keepAlive(request)
+  }
+
+  /** Checks the sender of OffsetFetch. Only a member of the consumer protocol names itself there. */
+  admitFetch(name: string, { memberId, generationId }: KafkaMembership): number {
+    const machine = this.#groups.get(name)?.machine
+    if (generationId < 0 || machine?.classic.state !== 'Empty') return NONE
+    const member = machine.consumers.record(memberId)
+    if (member === undefined) return UNKNOWN_MEMBER_ID
+    return generationId > member.epoch ? kafkaErrors.STALE_MEMBER_EPOCH : NONE
   }
 
   leave(name: string, names: readonly KafkaMemberName[]): KafkaLeaveReply {
@@ -195,15 +262,19 @@ export class GroupDirectory {
     }
   }
 
-  /** Checks whether the sender may commit, and stores nothing. */
-  admitCommit(name: string, sender: KafkaMembership): number {
+  /** Checks whether the sender may commit in these partitions, and stores nothing. */
+  admitCommit(
+    name: string,
+    sender: KafkaMembership,
+    partitions: readonly PartitionName[] = [],
+  ): number {
     const withoutGroup = sender.generationId < 0 ? NONE : kafkaErrors.ILLEGAL_GENERATION
-    return this.#groups.get(name)?.machine.admitCommit(sender) ?? withoutGroup
+    return this.#groups.get(name)?.machine.admitCommit(sender, partitions) ?? withoutGroup
   }
 
   /** Stores all of the offsets or none. The caller must have checked the size of their metadata. */
   commit(name: string, sender: KafkaMembership, offsets: readonly CommittedOffset[]): number {
-    const refusal = this.admitCommit(name, sender)
+    const refusal = this.admitCommit(name, sender, offsets)
     if (refusal !== NONE || offsets.length === 0) return refusal
     const change = { kind: 'offsets', group: name, offsets } as const
     if (kafkaChangeBytes(change) > limits.kafkaChangeBytesMax)
@@ -218,7 +289,9 @@ export class GroupDirectory {
   /** Checks whether a transaction may commit these offsets. The membership is checked only if the sender names one. */
   admitPending(name: string, sender: KafkaMembership, offsets: readonly CommittedOffset[]): number {
     const namesMember = sender.generationId >= 0 || sender.memberId !== ''
-    const refusal = namesMember ? this.admitCommit(name, sender) : NONE
+    const refusal = namesMember ? this.admitCommit(name, sender, offsets) : NONE
+    // Producers do not know the errors of the consumer protocol.
+    if (refusal === kafkaErrors.STALE_MEMBER_EPOCH) return kafkaErrors.ILLEGAL_GENERATION
     // Accept a member that still awaits its assignment, because producers treat REBALANCE_IN_PROGRESS as fatal.
     if (refusal !== NONE && refusal !== kafkaErrors.REBALANCE_IN_PROGRESS) return refusal
     const fits = this.#groups.has(name) || this.#groups.size < limits.kafkaGroupsMax
@@ -256,7 +329,7 @@ export class GroupDirectory {
   delete(name: string): number {
     const group = this.#groups.get(name)
     if (group === undefined) return kafkaErrors.GROUP_ID_NOT_FOUND
-    if (group.machine.state !== 'Empty') return kafkaErrors.NON_EMPTY_GROUP
+    if (!group.machine.isEmpty) return kafkaErrors.NON_EMPTY_GROUP
     this.deleteOffsets(name, this.offsetsOf(name))
     this.#host.log({ kind: 'forget', group: name })
     this.#memoryBytes -= group.machine.memoryBytes
@@ -336,37 +409,44 @@ export class GroupDirectory {
     return this.#groups.get(name) ?? (hasRoom ? this.#create(name, noGeneration) : undefined)
   }
 
-  #create(name: string, logged: Generation): Group {
-    const machine = new ClassicGroup(
+  #create(name: string, logged: Generation, members: readonly ConsumerMember[] = []): Group {
+    const noteAssignment = (isAssigned: boolean): void =>
+      this.#noteAssignment(
+        group,
+        isAssigned,
+        group.assigned ? group.assigned.formedMs : this.#host.nowMs(),
+      )
+    const machine: KafkaGroup = new KafkaGroup(
       {
         nowMs: () => this.#host.nowMs(),
-        log: (generation) => {
+        logGeneration: (generation) => {
           this.#host.log({ kind: 'generation', group: name, generation })
-          const formedMs = group.assigned ? group.assigned.formedMs : this.#host.nowMs()
-          this.#noteAssignment(group, generation, formedMs)
+          noteAssignment(assignsPartitions(machine, generation))
+        },
+        logConsumers: (change) => {
+          this.#host.log({ ...change, group: name })
+          if (machine.consumers.head.isActive) noteAssignment(machine.consumers.holdsPartitions)
         },
         roomBytes: () => limits.kafkaMemberBytesMax - this.#memoryBytes,
       },
       logged,
+      { head: this.#host.stored.headOf(name) ?? noHead, members },
     )
     const group: Group = { name, machine, offsets: new Map(), assigned: undefined }
-    this.#noteAssignment(group, logged, undefined)
+    this.#noteAssignment(group, assignsPartitions(machine, logged), undefined)
     this.#groups.set(name, group)
     this.#memoryBytes += machine.memoryBytes
     this.#dueMs = Math.min(this.#dueMs, machine.dueMs)
     return group
   }
 
-  #noteAssignment(group: Group, generation: Generation, formedMs: number | undefined): void {
-    const isAssigned =
-      generation.protocolType === 'consumer' &&
-      generation.members.some(({ assignment }) => assignedPartitions(assignment).size > 0)
+  #noteAssignment(group: Group, isAssigned: boolean, formedMs: number | undefined): void {
     if (isAssigned || group.assigned !== undefined) this.#changed.add(group.name)
     group.assigned = isAssigned ? { formedMs, assignedMs: this.#host.nowMs() } : undefined
   }
 
   /** Runs a call that can change a group's members, and then updates `#memoryBytes` and `#dueMs`. */
-  #step<Result>({ name, machine }: Group, step: (machine: ClassicGroup) => Result): Result {
+  #step<Result>({ name, machine }: Group, step: (machine: KafkaGroup) => Result): Result {
     const beforeBytes = machine.memoryBytes
     const result = step(machine)
     this.#memoryBytes += machine.memoryBytes - beforeBytes
@@ -381,4 +461,16 @@ export class GroupDirectory {
     if (ofTopic.get(committed.partition)?.offset !== committed.offset) this.#changed.add(name)
     offsets.set(committed.topicId, ofTopic.set(committed.partition, committed))
   }
+}
+
+/** Returns true if a group with this generation has consumers that were given partitions, under either protocol. */
+function assignsPartitions(
+  { consumers }: KafkaGroup,
+  { protocolType, members }: Generation,
+): boolean {
+  if (consumers.size > 0 && consumers.head.isActive) return consumers.holdsPartitions
+  return (
+    protocolType === 'consumer' &&
+    members.some(({ assignment }) => assignedPartitions(assignment).size > 0)
+  )
 }

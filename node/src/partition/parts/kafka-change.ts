@@ -4,6 +4,8 @@
 //   change     = 1 group:string generation | 2 group:string           ; generation, forget
 //              | 3 group:string count:uint16 *offset                  ; offsets
 //              | 4 group:string count:uint16 *partition               ; delete-offsets
+//              | 5 group:string head | 6 group:string consumer        ; consumer-head, consumer (consumer-change.ts)
+//              | 7 group:string key:string                            ; consumer-left
 //   generation = id:uint32 protocol-type:string protocol:string leader:string count:uint16 *member
 //   member     = id:string static:uint8 instance:string client:string host:string
 //                session-timeout:uint32 rebalance-timeout:uint32 count:uint16 *(protocol:string bytes) bytes
@@ -19,6 +21,16 @@ import {
   writePartitionName,
 } from '@quorate/protocol'
 import { type KafkaMember, utf8ByteLength } from '@quorate/protocol/private'
+import {
+  type ConsumerHead,
+  type ConsumerMember,
+  consumerBytes,
+  headBytes as consumerHeadBytes,
+  readConsumer,
+  readHead,
+  writeConsumer,
+  writeHead,
+} from './consumer-change.ts'
 
 export interface AssignedMember extends KafkaMember {
   readonly assignment: Uint8Array
@@ -41,7 +53,16 @@ export interface CommittedOffset extends PartitionName {
   readonly metadata: string
 }
 
+/** A change to a group under the consumer protocol. It needs `sizeLevel`. */
+export type ConsumerChange =
+  | { readonly kind: 'consumer-head'; readonly head: ConsumerHead }
+  /** Stores a member, and replaces the one with the same `consumerKey`. The group must have a head. */
+  | { readonly kind: 'consumer'; readonly member: ConsumerMember }
+  /** Removes the member with this `consumerKey`. */
+  | { readonly kind: 'consumer-left'; readonly key: string }
+
 export type KafkaChange = { readonly group: string } & (
+  | ConsumerChange
   | { readonly kind: 'generation'; readonly generation: Generation }
   /** Removes an empty group, whose offsets must have been deleted before. */
   | { readonly kind: 'forget' }
@@ -59,7 +80,16 @@ export const noGeneration: Generation = {
   members: [],
 }
 
-const kinds = [undefined, 'generation', 'forget', 'offsets', 'delete-offsets'] as const
+const kinds = [
+  undefined,
+  'generation',
+  'forget',
+  'offsets',
+  'delete-offsets',
+  'consumer-head',
+  'consumer',
+  'consumer-left',
+] as const
 
 export function writeKafkaChange(fields: FieldWriter, change: KafkaChange): void {
   fields.uint8(kinds.indexOf(change.kind))
@@ -67,6 +97,9 @@ export function writeKafkaChange(fields: FieldWriter, change: KafkaChange): void
   if (change.kind === 'generation') writeGeneration(fields, change.generation)
   else if (change.kind === 'offsets') fields.list(change.offsets, writeOffset)
   else if (change.kind === 'delete-offsets') fields.list(change.partitions, writePartitionName)
+  else if (change.kind === 'consumer-head') writeHead(fields, change.head)
+  else if (change.kind === 'consumer') writeConsumer(fields, change.member)
+  else if (change.kind === 'consumer-left') fields.string(change.key)
 }
 
 export function readKafkaChange(fields: FieldReader): KafkaChange {
@@ -75,6 +108,9 @@ export function readKafkaChange(fields: FieldReader): KafkaChange {
   if (kind === 'offsets') return { kind, group, offsets: fields.list(readOffset) }
   if (kind === 'delete-offsets') return { kind, group, partitions: fields.list(readPartitionName) }
   if (kind === 'forget') return { kind, group }
+  if (kind === 'consumer-head') return { kind, group, head: readHead(fields) }
+  if (kind === 'consumer') return { kind, group, member: readConsumer(fields) }
+  if (kind === 'consumer-left') return { kind, group, key: fields.string() }
   throw new QuorateError(
     'QUORATE_STORAGE_DAMAGED',
     'compound entry: unknown change to a Kafka group',
@@ -86,6 +122,9 @@ export function kafkaChangeBytes(change: KafkaChange): number {
   if (change.kind === 'forget') return headBytes
   if (change.kind === 'generation') return headBytes + generationBytes(change.generation)
   if (change.kind === 'delete-offsets') return headBytes + 2 + 12 * change.partitions.length
+  if (change.kind === 'consumer-head') return headBytes + consumerHeadBytes
+  if (change.kind === 'consumer') return headBytes + consumerBytes(change.member)
+  if (change.kind === 'consumer-left') return headBytes + stringBytes(change.key)
   return change.offsets.reduce((sum, offset) => sum + offsetBytes(offset), headBytes + 2)
 }
 

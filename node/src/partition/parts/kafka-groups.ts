@@ -1,16 +1,30 @@
-// The part of the partition machine that stores the last generation and the committed offsets of each Kafka group. It has
-// rows only in `$kafka`. The rules are in partition/kafka/, and kafka-change.ts defines the fields of the rows:
+// The part of the partition machine that stores the members and the committed offsets of each Kafka group. It has rows
+// only in `$kafka`. The rules are in partition/kafka/, and kafka-change.ts defines the fields of the rows:
 //
-//   group-row  = group:string time:uint64 generation
-//   offset-row = group:string offset
+//   group-row    = group:string time:uint64 generation
+//   offset-row   = group:string offset
+//   head-row     = group:string head         ; from `sizeLevel` on
+//   consumer-row = group:string consumer     ; from `sizeLevel` on
 
 import type { PartitionName } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import { invariant, required } from '../../observe/invariants.ts'
 import { EntryType } from '../../storage/log/log-entry.ts'
+import {
+  type ConsumerHead,
+  type ConsumerMember,
+  consumerBytes,
+  consumerKey,
+  headBytes,
+  readConsumer,
+  readHead,
+  writeConsumer,
+  writeHead,
+} from './consumer-change.ts'
 import type { HeldChange } from './held-change.ts'
 import {
   type CommittedOffset,
+  type ConsumerChange,
   type Generation,
   generationBytes,
   noGeneration,
@@ -26,7 +40,7 @@ import { type RowFormat, TabledPart } from './tabled-part.ts'
 
 interface GroupRow {
   readonly group: string
-  /** When the generation was logged or, if it has no members, when offsets were last committed. */
+  /** When the members last changed or, if the generation has no members, when offsets were last committed. */
   readonly timeMs: number
   readonly generation: Generation
 }
@@ -34,6 +48,16 @@ interface GroupRow {
 interface OffsetRow {
   readonly group: string
   readonly committed: CommittedOffset
+}
+
+interface HeadRow {
+  readonly group: string
+  readonly head: ConsumerHead
+}
+
+interface ConsumerRow {
+  readonly group: string
+  readonly member: ConsumerMember
 }
 
 /** An upper bound on the size of a group's row without its members. */
@@ -71,6 +95,34 @@ const offsetFormat: RowFormat<string, OffsetRow> = {
   },
 }
 
+const headFormat: RowFormat<string, HeadRow> = {
+  bytesOf: ({ group }) => stringBytes(group) + headBytes,
+  write: (fields, group, { head }) => {
+    fields.string(group)
+    writeHead(fields, head)
+  },
+  read: (fields) => {
+    const group = fields.string()
+    return [group, { group, head: readHead(fields) }]
+  },
+}
+
+const consumerFormat: RowFormat<string, ConsumerRow> = {
+  bytesOf: ({ group, member }) => stringBytes(group) + consumerBytes(member),
+  write: (fields, _key, { group, member }) => {
+    fields.string(group)
+    writeConsumer(fields, member)
+  },
+  read: (fields) => {
+    const [group, member] = [fields.string(), readConsumer(fields)]
+    return [keyInGroup(group, consumerKey(member)), { group, member }]
+  },
+}
+
+function keyInGroup(group: string, key: string): string {
+  return `${group.length}/${group}${key}`
+}
+
 function keyOf(group: string, { topicId, partition }: PartitionName): string {
   return `${topicId}/${partition}/${group}`
 }
@@ -78,6 +130,8 @@ function keyOf(group: string, { topicId, partition }: PartitionName): string {
 export class StoredKafkaGroups extends TabledPart {
   readonly #groups = this.table(groupFormat)
   readonly #offsets = this.table(offsetFormat)
+  readonly #heads = this.table(headFormat)
+  readonly #consumers = this.table(consumerFormat)
 
   layer(): StoredKafkaGroups {
     return new StoredKafkaGroups({}, this)
@@ -91,6 +145,25 @@ export class StoredKafkaGroups extends TabledPart {
     return this.#offsets.values()
   }
 
+  /** Returns the head of a group, if it has ever had a member of the consumer protocol. */
+  headOf(group: string): ConsumerHead | undefined {
+    return this.#heads.get(group)?.head
+  }
+
+  /** The members of the consumer protocol in all groups. */
+  consumers(): Iterable<ConsumerRow> {
+    return this.#consumers.values()
+  }
+
+  /** Returns the number of stored members of both protocols, for each group that has any. */
+  memberCounts(): Map<string, number> {
+    const counts = new Map<string, number>()
+    for (const { group, generation } of this.groups())
+      if (generation.members.length > 0) counts.set(group, generation.members.length)
+    for (const { group } of this.consumers()) counts.set(group, (counts.get(group) ?? 0) + 1)
+    return counts
+  }
+
   /** The total size of the offsets of all groups, which `kafkaOffsetBytesMax` limits. */
   get offsetBytes(): number {
     return this.#offsets.byteLength
@@ -100,7 +173,7 @@ export class StoredKafkaGroups extends TabledPart {
     return this.#groups.get(group) !== undefined
   }
 
-  /** Returns the time since the last generation of a group or, if it is empty, since its last commit. */
+  /** Returns the time since the members of a group last changed or, if it is empty, since its last commit. */
   unchangedForMs(group: string, logTimeMs: number): number {
     const row = this.#groups.get(group)
     return row === undefined ? 0 : this.steadyMs(logTimeMs) - row.timeMs
@@ -127,14 +200,28 @@ export class StoredKafkaGroups extends TabledPart {
     const timeMs = this.steadyMs(step.appendTimeMs)
     if (change.kind === 'generation')
       this.#groups.set(group, { group, timeMs, generation: change.generation })
-    else if (change.kind === 'forget') this.#groups.delete(group)
-    else if (change.kind === 'delete-offsets')
+    else if (change.kind === 'forget') {
+      this.#groups.delete(group)
+      this.#heads.delete(group)
+    } else if (change.kind === 'delete-offsets')
       for (const partition of change.partitions) this.#offsets.delete(keyOf(group, partition))
+    else if (change.kind !== 'offsets') this.#changeConsumers(group, change, timeMs)
     else {
       const generation = this.#groups.get(group)?.generation ?? noGeneration
       if (generation.members.length === 0) this.#groups.set(group, { group, timeMs, generation })
       for (const committed of change.offsets)
         this.#offsets.set(keyOf(group, committed), { group, committed })
+    }
+  }
+
+  #changeConsumers(group: string, change: ConsumerChange, timeMs: number): void {
+    const generation = this.#groups.get(group)?.generation ?? noGeneration
+    this.#groups.set(group, { group, timeMs, generation })
+    if (change.kind === 'consumer-head') this.#heads.set(group, { group, head: change.head })
+    else if (change.kind === 'consumer-left') this.#consumers.delete(keyInGroup(group, change.key))
+    else {
+      const { member } = change
+      this.#consumers.set(keyInGroup(group, consumerKey(member)), { group, member })
     }
   }
 
@@ -146,6 +233,8 @@ export class StoredKafkaGroups extends TabledPart {
     super.apply(step)
     if (step.restore === undefined) return
     const timeMs = this.steadyMs(step.entry.appendTimeMs)
+    for (const { group, member } of [...this.consumers()])
+      this.#consumers.delete(keyInGroup(group, consumerKey(member)))
     // Setting a row makes it the newest, so the loop visits each row once, in the same order on all replicas.
     for (let left = this.#groups.size; left > 0; left -= 1) {
       const { group, generation: last } = required(
@@ -164,6 +253,16 @@ export class StoredKafkaGroups extends TabledPart {
   checkInvariants(): void {
     for (const { group } of this.offsets())
       invariant(this.has(group), 'an offset belongs to a stored group')
+    for (const { group } of this.#heads.values())
+      invariant(this.has(group), 'a head belongs to a stored group')
+    const held = new Set<string>()
+    for (const { group, member } of this.consumers()) {
+      invariant(this.headOf(group) !== undefined, 'a consumer belongs to a group with a head')
+      for (const key of [...member.assigned.keys(), ...member.revoking.keys()]) {
+        invariant(!held.has(`${key}/${group}`), 'a partition is held by one member of a group')
+        held.add(`${key}/${group}`)
+      }
+    }
   }
 
   /** No row expires by itself. The coordinator logs every removal. */
