@@ -18,7 +18,7 @@ function start(topicOptions: object = {}) {
   return { cluster, native, kafka: new KafkaTestClient(cluster) }
 }
 
-test('a Fetch opens no session, and ignores its minimum size, isolation level and leader epoch', () => {
+test('a Fetch opens no session, and ignores its isolation level and leader epoch', () => {
   const { kafka } = start()
   kafka.produce('t', batch())
   const partitions = [
@@ -26,7 +26,7 @@ test('a Fetch opens no session, and ignores its minimum size, isolation level an
   ]
   const options = {
     maxWaitMs: 30_000,
-    minBytes: 1e6,
+    minBytes: 1,
     maxBytes: 1e6,
     isolationLevel: 1,
     sessionEpoch: 0,

@@ -116,18 +116,14 @@ export class KafkaTestClient {
   askFetch(
     topic: string,
     offsets: readonly number[],
-    { maxWaitMs = 0, maxBytes = 2 ** 30, partitionMaxBytes = 2 ** 20 } = {},
+    { maxWaitMs = 0, minBytes = 1, maxBytes = 2 ** 30, partitionMaxBytes = 2 ** 20 } = {},
   ) {
     const partitions = offsets.map((fetchOffset, partition) => ({
       partition,
       fetchOffset,
       partitionMaxBytes,
     }))
-    return this.ask(
-      'Fetch',
-      { maxWaitMs, minBytes: 1, maxBytes, topics: [{ topic, partitions }] },
-      12,
-    )
+    return this.ask('Fetch', { maxWaitMs, minBytes, maxBytes, topics: [{ topic, partitions }] }, 12)
   }
 
   /** Waits for a fetch, and returns each partition's result with the values of its records. */

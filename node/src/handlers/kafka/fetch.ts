@@ -1,7 +1,8 @@
 // Serves Fetch, which returns stored record batches from several partitions that this node leads. If none of them has
-// anything to return, it waits until one has, or until this node stops leading one of them.
+// anything to return, it waits until one has, or until this node stops leading one of them. If they have less than
+// the request's `min_bytes`, it waits for the rest (fetch-minimum.ts).
 
-import { type Chunks, emptyChunks } from '@quorate/protocol'
+import { batchHeaderBytes, type Chunks, emptyChunks } from '@quorate/protocol'
 import { onTopic } from '@quorate/protocol/private'
 import { type Caller, ConnectedCaller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
@@ -13,6 +14,7 @@ import type { StoredBatch } from '../../storage/log/compound-entry.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import { isAllowed } from '../common/authorize.ts'
 import type { Needs } from '../common/context.ts'
+import { AvailableBytes } from './fetch-minimum.ts'
 import { attempt, type KafkaCall } from './operations.ts'
 import {
   confirmedEnd,
@@ -71,18 +73,60 @@ const concurrentReadsMax = 4
 const overloaded = kafkaErrors.NOT_ENOUGH_REPLICAS
 
 function* handleFetch(context: Context, request: Request): Task<KafkaFetched[]> {
-  const { maxBytes, maxWaitMs, minBytes } = request.body
-  const { fetchBytesMax = maxBytes, session } = request.exchange
-  const waitMs = minBytes > 0 ? maxWaitMs : 0
+  const { maxWaitMs, minBytes } = request.body
+  const waitMs = minBytes > 0 ? Math.min(maxWaitMs, limits.fetchWaitMsMax) : 0
+  const untilMs = context.host.monotonicMs() + waitMs
   let sources = yield* openAll(context, request)
   if (waitMs > 0 && sources.length > 0 && !sources.some(hasAnswer)) {
-    yield* untilChange(request.caller, sources, Math.min(waitMs, limits.fetchWaitMsMax))
+    yield* untilChange(request.caller, sources, waitMs)
     sources = yield* openAll(context, request)
   }
-  const room = {
-    bytes: Math.min(maxBytes, fetchBytesMax, limits.kafkaFetchBytesMax),
-    isEmpty: true,
+  // Any batch is larger than its header, so the usual minimum of 1 byte needs no counting.
+  if (minBytes <= batchHeaderBytes || sources.length === 0 || context.host.monotonicMs() >= untilMs)
+    return yield* readAll(context, request, sources)
+  const readable = sources.filter((source) => typeof source !== 'number')
+  const available = new AvailableBytes(
+    request.caller,
+    readable,
+    Math.min(minBytes, responseBytesMax(request)),
+  )
+  try {
+    const results = yield* readIfEnough(context, request, sources, available)
+    if (results !== undefined) return results
+    yield* available.wait(Math.max(0, untilMs - context.host.monotonicMs()))
+  } finally {
+    available.stop()
   }
+  return yield* readAll(context, request, yield* openAll(context, request))
+}
+
+/** Returns the response if it is large enough or has an error. Otherwise it discards what it has read. */
+function* readIfEnough(
+  context: Context,
+  request: Request,
+  sources: readonly (Source | number)[],
+  available: AvailableBytes,
+): Task<KafkaFetched[] | undefined> {
+  const results = yield* readAll(context, request, sources)
+  for (const [index, { errorCode, records }] of results.entries()) {
+    if (errorCode !== kafkaErrors.NONE) return results
+    const source = sources[index]
+    if (typeof source === 'object') available.noteRead(source, records)
+  }
+  return available.isEnough ? results : undefined
+}
+
+function responseBytesMax({ body: { maxBytes }, exchange }: Request): number {
+  return Math.min(maxBytes, exchange.fetchBytesMax ?? maxBytes, limits.kafkaFetchBytesMax)
+}
+
+function* readAll(
+  context: Context,
+  request: Request,
+  sources: readonly (Source | number)[],
+): Task<KafkaFetched[]> {
+  const { session } = request.exchange
+  const room = { bytes: responseBytesMax(request), isEmpty: true }
   const first = firstTurn(session.nextFetched, sources)
   const inTurn = rotated(sources, first)
   const results: KafkaFetched[] = []
@@ -121,8 +165,8 @@ function firstTurn(next: ShardId | undefined, sources: readonly (Source | number
   return Math.max(0, sources.findIndex(isNext))
 }
 
-function rotated<Item>(items: Item[], first: number): Item[] {
-  return first % items.length ? [...items.slice(first), ...items.slice(0, first)] : items
+function rotated<Item>(items: readonly Item[], first: number): Item[] {
+  return [...items.slice(first), ...items.slice(0, first)]
 }
 
 function* openAll(context: Context, request: Request): Task<(Source | number)[]> {

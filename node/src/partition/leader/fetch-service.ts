@@ -9,11 +9,13 @@ import { batchesOf, readableOf } from '../../storage/log/compound-entry.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import { type FetchCommand, refusedFetch } from '../interface/partition-message.ts'
 import { kept } from '../parts/kept.ts'
+import { AppendWatchers } from '../reading/append-watchers.ts'
 import { readBatches } from '../reading/kept-reads.ts'
 import { readFailure } from '../reading/log-reads.ts'
 import type { LeaderAddress, LeaderContext, LeaderService } from '../service/leader-service.ts'
 
 export class FetchService implements LeaderService {
+  readonly watchers: AppendWatchers = new AppendWatchers()
   readonly #leadership: LeaderContext
   readonly #queue = new FetchQueue((fetch) => this.#abandoned(fetch))
   /** Fetches that arrived before this leader was ready to serve. */
@@ -73,7 +75,8 @@ export class FetchService implements LeaderService {
     for (const fetch of early) this.fetch(fetch)
   }
 
-  applied(): void {
+  applied(entries: readonly LogEntry[]): void {
+    this.watchers.applied(entries)
     const { nextOffset } = this.#leadership.machine
     for (const fetch of this.#queue.takeServable(nextOffset)) this.#serve(fetch)
   }
@@ -90,6 +93,7 @@ export class FetchService implements LeaderService {
     const waiting = [...this.#early, ...this.#queue.takeAll()]
     this.#early = []
     for (const fetch of waiting) fetch.respond(refusedFetch(leader))
+    this.watchers.close()
   }
 
   /** Answers a waiting fetch whose connection has closed. Until it is answered, the listener counts it as in flight. */

@@ -204,7 +204,7 @@ export class PartitionLeader implements LeaderContext {
     else if (command.type === 'fetch') this.#fetches.fetch(command)
     else if (command.type === 'offsets') this.#positions.offsets(command)
     else if (command.type === 'delete-records') this.#floor.raise(command)
-    else command.respond(this.ready ? new LogBrowser(this) : undefined)
+    else command.respond(this.ready ? new LogBrowser(this, this.#fetches.watchers) : undefined)
   }
 
   readReady(readId: number, index: number): void {

@@ -2,17 +2,21 @@
 // then compare the partitions by what is in memory, and read only those that have the records that it wants.
 
 import type { OffsetGaps } from '@quorate/protocol/private'
+import { required } from '../../observe/invariants.ts'
 import type { ReadLimit, TimeRange } from '../../storage/log/log-view.ts'
 import { kept } from '../parts/kept.ts'
 import type { LeaderContext } from '../service/leader-service.ts'
+import type { AppendWatcher, AppendWatchers } from './append-watchers.ts'
 import { type BatchesRead, readBatches, readBefore } from './kept-reads.ts'
 import { findPosition, type OffsetPosition, type OffsetsAnswer } from './positions.ts'
 
 export class LogBrowser {
   readonly #leadership: LeaderContext
+  readonly #watchers: AppendWatchers | undefined
 
   /** The leader must be ready to serve. The browser stays safe to use after the leadership has ended. */
-  constructor(leadership: LeaderContext) {
+  constructor(leadership: LeaderContext, watchers?: AppendWatchers) {
+    this.#watchers = watchers
     this.#leadership = leadership
   }
 
@@ -62,6 +66,11 @@ export class LogBrowser {
       earliestMs: isInside ? range.firstStoredMs : (before?.lastStoredMs ?? 0),
       latestMs: range?.lastStoredMs ?? machine.lastAppendTimeMs,
     }
+  }
+
+  /** Reports what is committed from now on, until the returned function is called. The browser must have `watchers`. */
+  watch(watcher: AppendWatcher): () => void {
+    return required(this.#watchers, 'the leader has created the browser').add(watcher)
   }
 
   /** Finds the first record at or after a time. `done` may be called synchronously. */
