@@ -247,6 +247,10 @@ const intake: Readonly<Record<string, readonly Row[]>> = {
     ['big', 'a size'],
     ['16MiB', accepted],
   ],
+  '--timestamp-type': [
+    ['now', 'CreateTime'],
+    ['LogAppendTime', accepted],
+  ],
   '--min-compaction-lag': [
     ['soon', 'a duration'],
     ['1h', accepted],

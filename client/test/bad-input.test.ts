@@ -57,6 +57,7 @@ const alterable = {
   deleteRetention: durations,
   minCompactionLag: durations,
   maxMessageBytes: wholes,
+  timestampType: 'null',
   replicas: wholes,
   // All numbers of the table are below the ranges of these options.
   retention: 'null',

@@ -233,9 +233,12 @@ export {
 export { deadLetterQueueOf } from './records/letter-copy.ts'
 export { gapText, type OffsetGap, OffsetGaps } from './records/offset-gaps.ts'
 export {
+  appendTimeAttributes,
+  appendTimestampOf,
   nativeBatchBytesMax,
   sealBatch,
   validateKafkaBatch,
+  withAppendTime,
   withoutTransactionalFlag,
   writeBatchHeader,
 } from './records/record-batch.ts'

@@ -155,7 +155,6 @@ describe('validation refuses', () => {
     ['a negative length', (view) => view.setInt32(8, -1)],
     ['a length below the header', (view) => view.setInt32(8, 48)],
     ['magic 1', (view) => view.setInt8(16, 1)],
-    ['log append time', (view) => view.setInt16(21, 0x08)],
     ['a transactional batch', (view) => view.setInt16(21, 0x10)],
     ['a control batch', (view) => view.setInt16(21, 0x20)],
     ['a delete horizon', (view) => view.setInt16(21, 0x40)],
@@ -174,6 +173,15 @@ describe('validation refuses', () => {
   test.each(corrupt)('%s', (_, change) => {
     expect(codeOf(() => validateBatch(altered(change)))).toBe('QUORATE_CORRUPT_BATCH')
     expect(codeOf(() => decodeBatch(altered(change)))).toBe('QUORATE_CORRUPT_BATCH')
+  })
+
+  test('log append time from a producer, although a reader accepts it', () => {
+    const batch = altered((view) => {
+      view.setInt16(21, 0x08)
+      view.setBigInt64(35, 42n)
+    })
+    expect(codeOf(() => validateBatch(batch))).toBe('QUORATE_CORRUPT_BATCH')
+    expect(decodeBatch(batch).map(({ timestampMs }) => timestampMs)).toEqual([42, 42])
   })
 
   test.each([2, 3])('compression %i, which is not supported', (codec) => {

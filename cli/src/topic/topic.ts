@@ -7,6 +7,7 @@ import type {
   CreateTopicOptions,
   PartitionDescription,
   ReplicaDescription,
+  TopicDescription,
   TopicSummary,
 } from '@quorate/client'
 import { topicIndexOf } from '@quorate/node/handlers/common/topic-ids'
@@ -121,11 +122,15 @@ function addTopicOptions(command: CliCommand, showDefaults: boolean): CliCommand
   return command
 }
 
+const twoReplicasWarning =
+  'warning: with 2 replicas, a partition stops as soon as either of its nodes is down; 3 survive one failure\n'
+
 async function runCreate(name: string, options: CreateOptions): Promise<void> {
   const settings = createSettings(options)
   await checkTopic(name)
   const created = await withClient(options, (client) => client.admin.createTopic(name, settings))
   printSummary(options.output, created)
+  if (settings.replicas === 2) process.stderr.write(twoReplicasWarning)
 }
 
 export function createSettings(options: Omit<CreateOptions, keyof ClientOptions>): TopicSettings {
@@ -188,7 +193,12 @@ function summaryRow(format: OutputFormat, topic: TopicSummary): OutputRow {
  */
 const optionsBeforeSize = 3
 /** These options appear only in JSON, because the table is wide and few topics use them. */
-const optionsWithoutColumn = ['deleteRetentionMs', 'minCompactionLagMs', 'maxMessageBytes']
+const optionsWithoutColumn = [
+  'deleteRetentionMs',
+  'minCompactionLagMs',
+  'maxMessageBytes',
+  'timestampType',
+]
 
 function lastColumns(format: OutputFormat, topic: TopicSummary): OutputRow {
   if (format !== 'table') return {}
@@ -231,6 +241,7 @@ async function runDescribe(name: string, options: ClientOptions): Promise<void> 
   )
   printRows(options.output, rows, topic)
   noteClosing(topic)
+  process.stderr.write(kafkaOptionsNote(topic))
   const copied = topic.partitionStates.filter(({ replicas }) =>
     replicas.some((replica) => 'learner' in replica),
   )
@@ -247,6 +258,19 @@ async function runDescribe(name: string, options: ClientOptions): Promise<void> 
   process.stderr.write(
     `${count} do not have ${counted(topic.replicas, 'replica')} yet; they are waiting for their turn or for a node\n`,
   )
+}
+
+/** Names the options of Kafka clients that have no effect, or whose values are adjusted. Returns whole lines. */
+export function kafkaOptionsNote({
+  kafkaOptions = [],
+}: Pick<TopicDescription, 'kafkaOptions'>): string {
+  const lines = kafkaOptions.flatMap(({ name, value, effect, usedValue }) => {
+    if (effect === 'full') return []
+    const used = usedValue === String(unlimited) ? 'unlimited' : usedValue
+    const outcome = effect === 'none' ? 'is kept, but has no effect' : `takes effect as ${used}`
+    return `the Kafka option ${name}=${value.trim()} ${outcome}\n`
+  })
+  return lines.join('')
 }
 
 /** Builds a replica's table row, which has only the main fields. The JSON output has all of them. */
@@ -332,6 +356,7 @@ async function runAlter(name: string, options: AlterOptions): Promise<void> {
     await withClient(options, ({ admin }) => admin.alterTopic(name, { ...settings, force })),
   )
   if (settings.replicas === undefined) return
+  if (settings.replicas === 2) process.stderr.write(twoReplicasWarning)
   process.stderr.write(
     `the partitions are changed a few at a time; to see the progress: quorate topic describe ${name}\n`,
   )

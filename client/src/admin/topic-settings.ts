@@ -84,6 +84,11 @@ export interface TopicSettings {
    * 1,048,588 bytes applies only to Kafka producers.
    */
   readonly maxMessageBytes?: number
+  /**
+   * With `'CreateTime'`, a record keeps the timestamp that its producer has given it. With `'LogAppendTime'`, it gets the
+   * time at which its partition accepts it. Default: `'CreateTime'`.
+   */
+  readonly timestampType?: 'CreateTime' | 'LogAppendTime'
 }
 
 export const alterable = {

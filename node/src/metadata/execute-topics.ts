@@ -16,7 +16,7 @@ import {
   type TopicMetadata,
   wantedReplicas,
 } from './state.ts'
-import { topicConfigProblem } from './topic-config.ts'
+import { nativeConfig, topicConfigProblem } from './topic-config.ts'
 
 export function createTopic(
   state: MetadataState,
@@ -101,7 +101,7 @@ export function alterTopic(
   const shortage = nodeShortage(state, replicas)
   if (shortage !== undefined) return refused('QUORATE_NOT_ENOUGH_NODES', shortage)
   const { replicasBeforeRestore, altered, ...fixed } = before
-  const firstConfig = altered?.firstConfig ?? before.config
+  const firstConfig = altered?.firstConfig ?? nativeConfig(before.config)
   const reduction =
     command.replicas === undefined
       ? replicasBeforeRestore !== undefined && { replicasBeforeRestore }

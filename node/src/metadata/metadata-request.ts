@@ -18,6 +18,7 @@ import {
   groupsLevel,
   heldLevel,
   kafkaLevel,
+  sizeLevel,
   zonesLevel,
 } from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
@@ -47,6 +48,7 @@ import { metadataPlaceOf, replicaCountOf, stayingNodes } from './execute-nodes.t
 import { changeProblem, placeOn } from './execute-places.ts'
 import { growthRefusal, nodeShortage, topicShapeProblem, topicToDelete } from './execute-topics.ts'
 import { kafkaTopicShape } from './kafka-groups.ts'
+import { kafkaOptionChangesSchema } from './kafka-topic-configs.ts'
 import { letterTopicOf, letterTopicShape } from './letter-topics.ts'
 import type { MetadataMachine } from './machine.ts'
 import { placeReplicas } from './placement.ts'
@@ -61,12 +63,15 @@ const shard = { topicId: s.count, partition: s.count }
 const ids = s.list(s.count, 64)
 const nodes = s.list(text, 64)
 const node = { nodeId: text, incarnation: text }
+/** The options that a Kafka client sets or deletes. They are applied after `config`, and need feature level 8. */
+const kafkaOptions = s.optional(kafkaOptionChangesSchema)
 
 const createRequest = withKind('create-topic', {
   name: text,
   partitions: s.count,
   replicas: s.count,
   config: topicOptionsSchema,
+  kafkaOptions,
 })
 
 /** A request to alter a topic. `config` contains only the options to change. */
@@ -74,6 +79,7 @@ const alterRequest = withKind('alter-topic', {
   name: text,
   replicas: s.optionalOrUndefined(s.count),
   config: topicOptionsSchema,
+  kafkaOptions,
   /** Skips the changes that can delete data. Needs feature level 7. */
   keepData: s.optionalOrUndefined(s.oneOf(true)),
 })
@@ -152,6 +158,7 @@ export function parseMetadataRequest(value: unknown): MetadataRequest {
 
 /** Returns the feature level that the cluster needs before the request may be proposed. */
 export function levelOfRequest(request: MetadataRequest): number {
+  if ('kafkaOptions' in request) return sizeLevel
   switch (request.kind) {
     case 'create-topic':
       return levelOfOptions(request.config)
@@ -248,18 +255,22 @@ function removal(request: DeleteTopicRequest, state: MetadataState): DeleteTopic
 }
 
 function alterTopic(
-  { name, keepData, ...request }: AlterTopicRequest,
+  { name, keepData, kafkaOptions, ...request }: AlterTopicRequest,
   state: MetadataState,
 ): AlterTopic {
   const topic = state.topics.get(state.topicIds.get(name) ?? 0)
   if (topic === undefined) throw new QuorateError('QUORATE_UNKNOWN_TOPIC', name)
+  const changes = keepData ? withoutDataLoss(topic.config, request.config) : request.config
+  const config = alteredConfig(topic.config, changes, kafkaOptions)
   // Internal topics need all their records. For example, a dead letter must not replace an older one with its key.
-  if (name.startsWith('$') && request.config.cleanupPolicy?.includes('compact')) {
+  if (
+    name.startsWith('$') &&
+    (request.config.cleanupPolicy ?? config.cleanupPolicy)?.includes('compact')
+  ) {
     const detail = `${name} is an internal topic, so it cannot be compacted; its cleanup policy must be delete`
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', detail)
   }
-  const changes = keepData ? withoutDataLoss(topic.config, request.config) : request.config
-  return { ...request, topicId: topic.id, config: alteredConfig(topic.config, changes) }
+  return { ...request, topicId: topic.id, config }
 }
 
 function createTopic(
@@ -267,8 +278,9 @@ function createTopic(
   state: MetadataState,
   isUp: (nodeId: string) => boolean,
 ): CreateTopic {
-  const { name, partitions, replicas } = request
-  const config = topicConfig(request.config)
+  const { name, partitions, replicas, kafkaOptions } = request
+  const native = topicConfig(request.config)
+  const config = kafkaOptions ? alteredConfig(native, {}, kafkaOptions) : native
   const problem = topicShapeProblem(state, replicas, partitions)
   if (problem !== undefined) throw new QuorateError('QUORATE_INVALID_ARGUMENT', problem)
   const shortage = nodeShortage(state, replicas)

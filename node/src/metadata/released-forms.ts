@@ -3,8 +3,9 @@
 // way, so that older nodes can read them. Newer options are simply included in `config`, and need no code here. Parsing
 // is left to the callers' schemas.
 import { isLetterTopic } from '@quorate/protocol'
-import { levelOfOptions, matches, s, type TopicOptionValues } from '@quorate/protocol/private'
+import { matches, s, type TopicOptionValues } from '@quorate/protocol/private'
 import { backlogLevel, heldLevel } from '../limits/level.ts'
+import { levelOfConfig } from './topic-config.ts'
 
 interface TopicChange {
   readonly kind: 'create-topic' | 'alter-topic'
@@ -14,7 +15,7 @@ interface TopicChange {
 
 /** Converts a command to the oldest log format that can express its topic options, so that older nodes can read it. */
 export function toReleasedCommand(command: TopicChange): object {
-  const level = levelOfOptions(command.config)
+  const level = levelOfConfig(command.config)
   if (level > backlogLevel) return command
   const { retentionMs, retentionBytes, segmentBytes, segmentMs, ...later } = command.config
   const first = { retentionMs, retentionBytes, segmentBytes, segmentMs }

@@ -1,9 +1,10 @@
 // Fills in, validates and reports the options that the metadata stores for a topic. The options themselves are defined
 // in protocol/src/options/topic-options.ts. This file adds the rules that derive the size and age limits of segments from the
-// retention limits.
+// retention limits, and those that keep the options of Kafka clients consistent with quorate's own.
 import { QuorateError } from '@quorate/protocol'
 import {
   collectTopicOptions,
+  levelOfOptions,
   type Schema,
   s,
   type TopicOption,
@@ -13,7 +14,15 @@ import {
   topicOptions,
   unlimited,
 } from '@quorate/protocol/private'
-import { firstLevel, groupsLevel } from '../limits/level.ts'
+import { firstLevel, groupsLevel, sizeLevel } from '../limits/level.ts'
+import {
+  changedKafkaOptions,
+  type KafkaOptionChanges,
+  type KafkaOptions,
+  kafkaOptionsSchema,
+  nativeOptionOf,
+  nativeValuesOf,
+} from './kafka-topic-configs.ts'
 
 /**
  * The stored options of a topic, as an immutable object. The four options listed here are always stored, so that a
@@ -24,22 +33,46 @@ export interface TopicConfig extends TopicOptionValues {
   readonly retentionBytes: number
   readonly segmentBytes: number
   readonly segmentMs: number
+  /**
+   * The options that Kafka clients have set. Invariant: it is never empty, it is absent below `sizeLevel`, and the other
+   * fields have the values that follow from it.
+   */
+  readonly kafkaOptions?: KafkaOptions
 }
 
 /**
  * Builds a schema of topic options that checks only their types. `topicConfigProblem` checks the ranges, because it
  * gives better error messages.
  */
-function schemaOf<Values>(isRequired: (option: TopicOption) => boolean): Schema<Values> {
+function schemaOf<Values>(isRequired: (option: TopicOption) => boolean, more = {}): Schema<Values> {
   const fields = topicOptionList.map((option) => {
     const value = option.kind === 'choice' ? s.oneOf(...option.choices) : s.integer
     return [option.name, isRequired(option) ? value : { optional: value }]
   })
-  return s.closed(s.object<Values>(Object.fromEntries(fields)))
+  return s.closed(s.object<Values>({ ...Object.fromEntries(fields), ...more }))
 }
 
 export const topicOptionsSchema = schemaOf<TopicOptionValues>(() => false)
-export const topicConfigSchema = schemaOf<TopicConfig>(({ level }) => level === firstLevel)
+export const topicConfigSchema = schemaOf<TopicConfig>(({ level }) => level === firstLevel, {
+  kafkaOptions: s.optional(kafkaOptionsSchema),
+})
+
+/** Returns the feature level that a cluster needs to store these options. */
+export function levelOfConfig(config: Partial<TopicConfig>): number {
+  return Math.max(levelOfOptions(config), config.kafkaOptions ? sizeLevel : firstLevel)
+}
+
+/** Returns quorate's own options, without the texts that Kafka clients have set. */
+export function nativeConfig({ kafkaOptions, ...config }: TopicConfig): TopicConfig {
+  return config
+}
+
+export function isSameConfig(one: TopicConfig, other: TopicConfig): boolean {
+  return (
+    topicOptionList.every(({ name }) => topicOption(one, name) === topicOption(other, name)) &&
+    JSON.stringify(one.kafkaOptions) === JSON.stringify(other.kafkaOptions)
+  )
+}
 
 export function idempotencyWindowOf(config: TopicConfig): number {
   return config.idempotencyWindowMs ?? topicOptions.idempotencyWindowMs.default
@@ -88,18 +121,59 @@ export function segmentDefault(name: 'segmentBytes' | 'segmentMs', kept: number)
 }
 
 /**
- * Returns a topic's options with `changes` applied. If `segmentBytes` or `segmentMs` still has the default that was
- * derived from the old retention limit, it is derived again from the new one. Throws QUORATE_INVALID_ARGUMENT if the
- * result is invalid.
+ * Returns a topic's options with `changes` and then `kafkaChanges` applied. If `segmentBytes` or `segmentMs` still has
+ * the default that was derived from the old retention limit, it is derived again from the new one. Throws
+ * QUORATE_INVALID_ARGUMENT if the result is invalid.
  */
-export function alteredConfig(before: TopicConfig, changes: TopicOptionValues): TopicConfig {
-  const { segmentBytes, segmentMs, ...others } = before
-  return topicConfig({
+export function alteredConfig(
+  before: TopicConfig,
+  changes: TopicOptionValues,
+  kafkaChanges?: KafkaOptionChanges,
+): TopicConfig {
+  const { segmentBytes, segmentMs, kafkaOptions: _texts, ...others } = before
+  const given: TopicOptionValues = {
     ...others,
     ...(segmentBytes !== segmentDefault('segmentBytes', before.retentionBytes) && { segmentBytes }),
     ...(segmentMs !== segmentDefault('segmentMs', before.retentionMs) && { segmentMs }),
     ...changes,
+  }
+  if (before.kafkaOptions === undefined && kafkaChanges === undefined) return topicConfig(given)
+  const texts = changedKafkaOptions(textsThatHold(before, changes), kafkaChanges ?? {})
+  const config = topicConfig(withKafkaValues(given, texts, kafkaChanges))
+  return Object.keys(texts).length === 0 ? config : { ...config, kafkaOptions: texts }
+}
+
+/** Returns the Kafka options of a topic, except those whose values are replaced by `changes`. */
+function textsThatHold(
+  { kafkaOptions = {} }: TopicConfig,
+  changes: TopicOptionValues,
+): KafkaOptions {
+  const values = nativeValuesOf(kafkaOptions)
+  const entries = Object.entries(kafkaOptions).filter(([kafkaName]) => {
+    const name = nativeOptionOf(kafkaName)?.name
+    return name === undefined || (changes[name] ?? values[name]) === values[name]
   })
+  return Object.fromEntries(entries)
+}
+
+/** Returns `given` with the values of the Kafka options `texts`, and without the options that `changes` deletes. */
+function withKafkaValues(
+  given: TopicOptionValues,
+  texts: KafkaOptions,
+  changes: KafkaOptionChanges | undefined,
+): TopicOptionValues {
+  const reset = new Set(Object.keys(changes ?? {}).map((name) => nativeOptionOf(name)?.name))
+  // Kafka's tools do not know `unsettled`, and must not change it when they reset all options.
+  reset.delete('unsettled')
+  const set = nativeValuesOf(texts)
+  const values = collectTopicOptions(
+    ({ name }) => set[name] ?? (reset.has(name) ? undefined : given[name]),
+  )
+  // Unlike Kafka, quorate refuses a `segmentBytes` above `retentionBytes`, so it is lowered for Kafka clients.
+  const limitBytes = topicOption(values, 'retentionBytes')
+  const isAbove = limitBytes !== unlimited && (values.segmentBytes ?? 0) > limitBytes
+  const isLowered = isAbove && (changes !== undefined || set.segmentBytes !== undefined)
+  return isLowered ? { ...values, segmentBytes: limitBytes } : values
 }
 
 /** Says what is wrong with the options of a topic, or returns `undefined` if they are valid. */
@@ -127,5 +201,5 @@ export function reportedOptions(config: TopicConfig, level: number): TopicConfig
   const reported = collectTopicOptions(
     (option) => config[option.name] ?? (option.level <= known ? option.default : undefined),
   )
-  return { ...config, ...reported }
+  return { ...nativeConfig(config), ...reported }
 }

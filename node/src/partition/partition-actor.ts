@@ -354,6 +354,8 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
       level: this.#options.level,
       shared: this.#options.shared,
       config: () => unlessOutdated(this.#options.topic(), machine)?.config,
+      setsTimestamps: () =>
+        (this.#options.topic() ?? this.#options).config.timestampType === 'LogAppendTime',
       event: this.#shell.event,
       whenCaughtUp: this.#options.whenCaughtUp,
       trustedWallMs: this.#options.trustedWallMs,

@@ -106,6 +106,7 @@ const alter: Table['alter'] = {
   deleteRetentionMs: number('deleteRetentionMs'),
   minCompactionLagMs: number('minCompactionLagMs'),
   maxMessageBytes: number('maxMessageBytes'),
+  timestampType: [['now', 'timestampType must be "CreateTime" or "LogAppendTime"']],
 }
 
 const each = (words: string, ...values: unknown[]): Row[] => values.map((value) => [value, words])

@@ -194,6 +194,14 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
   IncrementalAlterConfigs: [
     manages('orders', (by) => by.alter('orders', 'delete', { 'retention.ms': null })),
   ],
+  AlterPartitionReassignments: [
+    {
+      needs: [],
+      run: (by) => by.request('AlterPartitionReassignments', { topics: [] }),
+      allowed: 'INVALID_REPLICA_ASSIGNMENT',
+    },
+  ],
+  ListPartitionReassignments: [reads([], (by) => by.request('ListPartitionReassignments', {}))],
   FindCoordinator: [
     reads([], (by) => by.request('FindCoordinator', { coordinatorKeys: [groupId] })),
   ],

@@ -139,7 +139,9 @@ test('Metadata answers at once throughout the loss of the metadata leader, and e
 test.each(['is killed', 'is cut off from the leader', 'stays down after both have crashed'])(
   'no node names a leader of a partition with two replicas whose follower %s',
   (fate: string) => {
-    start(5).create('orders', {}, { replicationFactor: 2 })
+    start(5)
+    cluster.client('n1').create('orders', { replicas: 2 })
+    cluster.pass(500)
     const { leader, replicas } = cluster.client('n1').call('route', 'orders').partitions[0]
     const follower: string = replicas.find((name: string) => name !== leader)
     const others = cluster.names.filter((name) => !replicas.includes(name))

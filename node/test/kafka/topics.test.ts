@@ -1,6 +1,8 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { kafkaOptionsNote } from '../../../cli/src/topic/topic.ts'
 import { TestCluster } from '../node/cluster.ts'
-import { errorIn, type NewTopic, TopicsClient } from './topics-rig.ts'
+import { checkedCluster } from '../node/per-test.ts'
+import { configsOf, errorIn, type NewTopic, TopicsClient } from './topics-rig.ts'
 
 let cluster: TestCluster
 let client: TopicsClient
@@ -54,10 +56,18 @@ test.each<[NewTopic, string, string]>([
   [option('retention.ms', '-2'), 'INVALID_CONFIG', '-1 for unlimited'],
   [option('cleanup.policy', ''), 'INVALID_CONFIG', '"compact"'],
   [option('preallocate', 'yes'), 'INVALID_CONFIG', 'true or false'],
+  [option('message.timestamp.type', 'logappendtime'), 'INVALID_CONFIG', '"LogAppendTime"'],
+  [option('max.message.bytes', '2147483648'), 'INVALID_CONFIG', 'to 2147483647'],
+  [option('retention.ms', '9223372036854775808'), 'INVALID_CONFIG', 'a whole number'],
+  [option('min.insync.replicas', '0'), 'INVALID_CONFIG', 'from 1'],
+  [option('min.cleanable.dirty.ratio', '1.5'), 'INVALID_CONFIG', 'from 0 to 1'],
+  [option('compression.type', 'none'), 'INVALID_CONFIG', '"uncompressed"'],
+  [option('leader.replication.throttled.replicas', '0:1,x'), 'INVALID_CONFIG', '"0:1,1:2"'],
+  [option('message.format.version', '3'.repeat(33)), 'INVALID_CONFIG', 'at most 32'],
   [
-    option('message.timestamp.type', 'LogAppendTime'),
+    { configs: configsOf({ 'min.compaction.lag.ms': '2', 'max.compaction.lag.ms': '1' }) },
     'INVALID_CONFIG',
-    "the producer's timestamps",
+    'above max.compaction.lag.ms',
   ],
 ])('creating or validating %j fails with %s', (topic, error, words) => {
   for (const validateOnly of [true, false]) {
@@ -76,32 +86,99 @@ test('a request that only validates changes nothing', () => {
   expect(client.overrides('taken')).toEqual({})
 })
 
-test('options are clamped to their ranges, and ignored options are described with fixed values', () => {
-  client.create('ranged', {
-    'retention.ms': '9223372036854775807',
+test('options read back as they were set, even if they are clamped, equal their default or have no effect', () => {
+  const given = {
+    'cleanup.policy': 'delete, compact',
+    'max.message.bytes': '2147483647',
+    'message.timestamp.type': 'CreateTime',
+    'min.cleanable.dirty.ratio': '0.50',
+    'min.insync.replicas': '1',
     'retention.bytes': '1',
+    'retention.ms': '9223372036854775807',
     'segment.bytes': '52428800',
     'segment.ms': '1',
-    'max.message.bytes': '2147483647',
-    'cleanup.policy': 'delete, compact',
-    'min.insync.replicas': '1',
-    'message.timestamp.type': 'CreateTime',
     unsettled: 'keep',
-  })
-  expect(client.overrides('ranged')).toEqual({
-    'retention.ms': '-1',
-    'retention.bytes': '65536',
-    'segment.bytes': '65536',
-    'segment.ms': '250',
-    'max.message.bytes': '17825792',
-    'cleanup.policy': 'compact,delete',
-  })
-  expect(
-    client.describe('ranged', 2, ['min.insync.replicas', 'unsettled', 'none']).configs,
-  ).toMatchObject([{ value: 'keep' }, { value: '2' }])
-  const all = client.describe('ranged').configs
+  }
+  const { configs } = client.create('ranged', given)
+  expect(new TopicsClient(cluster, 'n2').overrides('ranged')).toEqual(given)
+  expect(client.describe('ranged').configs).toMatchObject(configs ?? {})
+  expect(client.describe('ranged', 2, ['min.insync.replicas', 'none']).configs).toMatchObject([
+    {
+      synonyms: [
+        { value: '1', source: 1 },
+        { value: '2', source: 5 },
+      ],
+    },
+  ])
+  const { kafkaOptions, ...native } = described('ranged')
+  expect(native).toMatchObject({ cleanupPolicy: 'compact,delete', retentionMs: -1, segmentMs: 250 })
+  expect(kafkaOptionsNote({ kafkaOptions }).replaceAll('the Kafka option ', '')).toBe(
+    [
+      'max.message.bytes=2147483647 takes effect as 17825792',
+      'min.cleanable.dirty.ratio=0.50 is kept, but has no effect',
+      'min.insync.replicas=1 is kept, but has no effect',
+      'retention.bytes=1 takes effect as 65536',
+      'retention.ms=9223372036854775807 takes effect as unlimited',
+      'segment.bytes=52428800 takes effect as 65536',
+      'segment.ms=1 takes effect as 250\n',
+    ].join('\n'),
+  )
+  expect(JSON.stringify(cluster.client('n1').call('list', undefined))).not.toContain('kafkaOptions')
+})
+
+test('every described value can be set, and AlterConfigs without options unsets them all', () => {
+  const all = client.describe('taken').configs
   client.create('copy', {}, { configs: all })
+  expect(client.overrides('copy')).toEqual(
+    Object.fromEntries(all.map((each) => [each.name, each.value])),
+  )
+  client.replaceConfigs('copy', {})
   expect(client.describe('copy').configs).toEqual(all)
+  expect(described('copy').kafkaOptions).toBeUndefined()
+})
+
+test('an option without an effect is stored even if it is the only one', () => {
+  client.create('tuned', { 'compression.type': 'zstd' })
+  expect(client.overrides('tuned')).toEqual({ 'compression.type': 'zstd' })
+  client.replaceConfigs('tuned', { 'flush.ms': '5' })
+  expect(client.overrides('tuned')).toEqual({ 'flush.ms': '5' })
+})
+
+test('a native change replaces the text of a Kafka option only if it changes its value', () => {
+  const kept = {
+    'retention.ms': '9223372036854775807',
+    'segment.bytes': '1000000',
+    'flush.ms': '5',
+  }
+  client.create('shared', { ...kept, 'segment.ms': '1', 'delete.retention.ms': '5' })
+  const alter = (changes: object) => cluster.client('n1').call('alter', 'shared', changes)
+  const changes = { retentionMs: -1, segmentMs: 9000, deleteRetentionMs: 86_400_000 }
+  expect(alter({ ...changes, retentionBytes: 500_000 }).segmentBytes).toBe(500_000)
+  expect(client.overrides('shared')).toEqual({
+    ...kept,
+    'segment.ms': '9000',
+    'retention.bytes': '500000',
+  })
+  expect(alter({ retentionBytes: -1 }).segmentBytes).toBe(1_000_000)
+})
+
+test('concurrent changes of different options through different brokers are all kept', () => {
+  client.create('raced')
+  const given = { 'flush.ms': '1', 'flush.messages': '2', 'retention.ms': '3' }
+  const brokers = cluster.names.map((name) => new TopicsClient(cluster, name))
+  const pending = configsOf(given).map((config, at) => {
+    const resource = {
+      resourceType: 2,
+      resourceName: 'raced',
+      configs: [{ ...config, configOperation: 0 }],
+    }
+    return brokers[at]!.ask('IncrementalAlterConfigs', {
+      resources: [resource],
+      validateOnly: false,
+    })
+  })
+  for (const each of pending) client.wait(each)
+  expect(client.overrides('raced')).toEqual(given)
 })
 
 test("AlterConfigs resets the other Kafka options, but none of quorate's own", () => {
@@ -119,7 +196,12 @@ test('IncrementalAlterConfigs changes only the options that it names', () => {
   client.create('steps', { 'retention.ms': '60000', 'segment.bytes': '1000000' })
   client.alter('steps', 'append', { 'cleanup.policy': 'compact' })
   expect(described('steps').cleanupPolicy).toBe('compact,delete')
+  expect(client.overrides('steps')['cleanup.policy']).toBe('delete,compact')
   client.alter('steps', 'subtract', { 'cleanup.policy': 'delete' })
+  const throttled = 'leader.replication.throttled.replicas'
+  client.alter('steps', 'append', { [throttled]: '1:2,0:1' })
+  client.alter('steps', 'append', { [throttled]: '0:1,0:3' })
+  client.alter('steps', 'subtract', { [throttled]: '0:1' })
   client.alter('steps', 'set', { 'retention.bytes': '500000' })
   client.alter('steps', 'delete', { 'retention.ms': null, 'option.of.a.later.kafka': null })
   expect(
@@ -140,7 +222,8 @@ test('IncrementalAlterConfigs changes only the options that it names', () => {
   expect(new TopicsClient(cluster, 'n3').overrides('steps')).toEqual({
     'cleanup.policy': 'compact',
     'retention.bytes': '500000',
-    'segment.bytes': '500000',
+    'segment.bytes': '1000000',
+    [throttled]: '1:2,0:3',
   })
 })
 
@@ -164,4 +247,17 @@ test('retention deletes nothing until the cleanup policy includes delete', () =>
   expect(errorIn(client.deleteRecords('table', 1))).toBe('POLICY_VIOLATION')
   native.call('alter', 'table', { cleanupPolicy: 'compact,delete' })
   expect(earliest()).toBe(8)
+})
+
+test('below feature level 8, options take effect without their texts, and LogAppendTime is refused', () => {
+  const old = checkedCluster('old-topics', 1, { kafka: true, level: 7, levelMax: 7 })
+  const kafka = new TopicsClient(old)
+  const given = { 'retention.ms': '1', 'max.message.bytes': '5', 'flush.ms': '5' }
+  expect(errorIn(kafka.create('t', given))).toBe('NONE')
+  expect(kafka.overrides('t')).toEqual({ 'retention.ms': '1000' })
+  kafka.replaceConfigs('t', { 'retention.bytes': '100000', 'segment.bytes': '200000' })
+  expect(kafka.overrides('t')).toEqual({ 'retention.bytes': '100000', 'segment.bytes': '100000' })
+  expect(kafka.alter('t', 'set', { 'message.timestamp.type': 'LogAppendTime' })).toMatchObject({
+    errorMessage: expect.stringContaining('feature level 8'),
+  })
 })

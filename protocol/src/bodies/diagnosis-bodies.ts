@@ -45,6 +45,7 @@ export type BacklogVerdict =
   | 'compaction-stopped'
   | 'sends-refused'
   | 'limit-filling'
+  | 'two-replicas'
   | 'healthy'
 const verdict: Schema<BacklogVerdict> = { type: 'string', description: 'a verdict of doctor' }
 

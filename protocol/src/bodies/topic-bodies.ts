@@ -290,7 +290,20 @@ const partitionFields = {
 /** Describes one partition, with its leader and the state of each replica. */
 export interface PartitionDescription extends Shape<typeof partitionFields> {}
 
-const stateFields = { partitionStates: list(object<PartitionDescription>(partitionFields)) }
+const kafkaOptionFields = {
+  name: text,
+  /** The text that the Kafka client has set. */
+  value: text,
+  /** `adjusted` means that quorate uses the nearest value that it allows, which is `usedValue`. */
+  effect: oneOf('full', 'adjusted', 'none'),
+  usedValue: optional(text),
+}
+
+const stateFields = {
+  /** The options that Kafka clients have set, by their Kafka names. It is absent if there are none. */
+  kafkaOptions: optional(list(inline(kafkaOptionFields))),
+  partitionStates: list(object<PartitionDescription>(partitionFields)),
+}
 /** Describes a topic in detail: its options, and each of its partitions in `partitionStates`. */
 export interface TopicDescription extends TopicSummary, Shape<typeof stateFields> {}
 export const topicDescription = object<TopicDescription>(

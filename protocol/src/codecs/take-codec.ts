@@ -118,6 +118,7 @@ export class TakeReplyWriter {
   #from = 0
   #to = 0
   #byteLength = 0
+  #baseTimestampMs = 0
 
   /** An upper bound for the size of the deliveries and records added so far. */
   get byteLength(): number {
@@ -131,7 +132,10 @@ export class TakeReplyWriter {
   add(delivery: DeliveryFields, batch: WalkedBatch, offset: number): void {
     const fields = this.#deliveries
     const { keyHash, resets, identity } = delivery
-    const isNew = batch !== this.#batch
+    // A member adds each record's delta to the base. With append times, the base therefore changes within a batch.
+    const baseTimestampMs = batch.baseTimestampOf(offset)
+    const isNew = batch !== this.#batch || baseTimestampMs !== this.#baseTimestampMs
+    this.#baseTimestampMs = baseTimestampMs
     const ofAttempt = (delivery.last ? flagLast : 0) | (delivery.isolated ? flagIsolated : 0)
     const ofKey =
       (keyHash === undefined ? 0 : flagOrdered) | (delivery.dedicated ? flagDedicated : 0)
@@ -141,7 +145,7 @@ export class TakeReplyWriter {
       fields.uint32(delivery.partition)
       fields.uint32(delivery.term)
       fields.uint64(batch.baseOffset)
-      fields.int64(batch.baseTimestampMs)
+      fields.int64(baseTimestampMs)
     }
     fields.uint32(delivery.member)
     fields.uint64(delivery.token)
@@ -150,7 +154,7 @@ export class TakeReplyWriter {
     if (resets) fields.uint32(resets)
     if (identity) fields.string(identity)
     const from = batch.positionOf(offset)
-    if (isNew || from !== this.#to) {
+    if (batch !== this.#batch || from !== this.#to) {
       this.#endPiece()
       this.#batch = batch
       this.#from = from

@@ -27,6 +27,7 @@ const titles: Readonly<Record<BacklogVerdict, string>> = {
   'compaction-stopped': 'Compaction has stopped',
   'sends-refused': 'Sends are refused or slowed',
   'limit-filling': 'A limit is nearly full',
+  'two-replicas': 'Two replicas survive no failure',
   'scheduled-only': 'Records are waiting for a delay or a retry',
   healthy: 'Nothing is wrong',
 }

@@ -39,6 +39,8 @@ export interface TopicOptionValues extends Intake {
   readonly minCompactionLagMs?: number
   /** The size of the largest batch that the topic accepts. A large record is a batch of its own. */
   readonly maxMessageBytes?: number
+  /** Says whether records keep the producer's timestamp, or get the time at which their partition accepts them. */
+  readonly timestampType?: 'CreateTime' | 'LogAppendTime'
 }
 
 /** The options in a topic's summary. The options of feature level 1 are always present. */
@@ -239,6 +241,15 @@ export const topicOptions = {
     default: maxKafkaBatchBytes,
     level: sizeLevel,
     description: 'size of the largest record or batch that the topic accepts, up to 17MiB',
+  },
+  timestampType: {
+    clientName: 'timestampType',
+    flag: '--timestamp-type',
+    kind: 'choice',
+    choices: ['CreateTime', 'LogAppendTime'],
+    default: 'CreateTime',
+    level: sizeLevel,
+    description: "whether records keep the producer's timestamp or get the cluster's time",
   },
 } as const satisfies {
   readonly [Name in TopicOptionName]: (NumberOption | ChoiceOption) & {

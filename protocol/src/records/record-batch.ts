@@ -1,6 +1,6 @@
 // Reads, validates, stamps and splits batches in Kafka's RecordBatch v2 format. A batch travels from
 // the producer to the reader unchanged, except that the leader stamps its base offset and leader
-// epoch. This file handles only the header, and record-codec.ts handles the records.
+// epoch, and its append time if the topic asks for that. This file handles only the header, and record-codec.ts handles the records.
 //
 //   batch        = base-offset:int64 batch-length:int32 leader-epoch:int32 magic:int8(2)
 //                  crc:uint32 attributes:int16 last-offset-delta:int32 base-timestamp:int64
@@ -54,8 +54,9 @@ export const batchCrcFrom: number = 21
 const minRecordBytes = 7
 const magic = 2
 const compressionMask = 0x07
+const appendTimeFlag = 0x08
 const transactionalFlag = 0x10
-/** The names of attribute bits 3 to 6, for error messages. A batch that sets any of these bits is refused. */
+/** The names of attribute bits 3 to 6, for error messages. A native producer may set none of these bits. */
 const attributeNames = ['log append time', 'transactional', 'control', 'delete horizon']
 
 /** Positions of the fields, in bytes from the start of the batch. */
@@ -150,7 +151,8 @@ function int64(view: DataView, position: number): number {
  * Kafka producers.
  */
 export function validateBatch(bytes: Chunks | Uint8Array, isOfNode = false): BatchHeader {
-  if (isOfNode) return checkBatch(bytes, readBatchHeader(bytes), maxStoredLargeBytes)
+  if (isOfNode)
+    return checkBatch(bytes, readBatchHeader(bytes), maxStoredLargeBytes, appendTimeFlag)
   return validateNativeBatch(bytes, maxBatchBytes)
 }
 
@@ -193,6 +195,29 @@ export function withoutTransactionalFlag(batch: Chunks): Chunks {
   view.setInt16(at.attributes, view.getInt16(at.attributes) & ~transactionalFlag)
   view.setUint32(at.crc, crc32c(sliceChunks(cleared, batchCrcFrom)))
   return cleared
+}
+
+/**
+ * Gives all records of a valid batch one timestamp, as Kafka's `LogAppendTime` does, and recomputes the CRC. Only the
+ * header is copied. The records still contain the producer's timestamps, which readers must then ignore.
+ */
+export function withAppendTime(batch: Chunks, timestampMs: number): Chunks {
+  const stamped = stampBatch(batch, 0, -1)
+  const view = viewOf(stamped.pieces[0]!)
+  view.setInt16(at.attributes, appendTimeAttributes(view.getInt16(at.attributes)))
+  writeInt64(view, at.maxTimestamp, timestampMs)
+  view.setUint32(at.crc, crc32c(sliceChunks(stamped, batchCrcFrom)))
+  return stamped
+}
+
+/** Returns a batch's attributes with the flag that makes `maxTimestampMs` the timestamp of all its records. */
+export function appendTimeAttributes(attributes: number): number {
+  return attributes | appendTimeFlag
+}
+
+/** Returns the timestamp that the leader has given all records of a batch, or undefined if they keep their own. */
+export function appendTimestampOf({ attributes, maxTimestampMs }: BatchHeader): number | undefined {
+  return (attributes & appendTimeFlag) === 0 ? undefined : maxTimestampMs
 }
 
 let joinBuffer: Uint8Array | undefined

@@ -32,6 +32,7 @@ import {
 import { QuorateError } from '../errors/error.ts'
 import { EncodedHeaders, headerCount } from './encoded-headers.ts'
 import {
+  appendTimestampOf,
   type BatchHeader,
   batchHeaderBytes,
   holdsLetters,
@@ -274,11 +275,12 @@ export function plainRecordsOf(bytes: Chunks | Uint8Array, header: BatchHeader):
 export function decodeRecords(header: BatchHeader, plain: Uint8Array): DecodedRecord[] {
   const reader = new VarintReader(plain)
   const records: DecodedRecord[] = []
+  const timestampMs = appendTimestampOf(header)
   for (let index = 0; index < header.recordCount; index++) {
     const record = readRecord(reader, header.baseOffset, header.baseTimestampMs)
     const offsetDelta = record.offset - header.baseOffset
     if (offsetDelta !== index) throw corrupt(`record ${index} has offset delta ${offsetDelta}`)
-    records.push(record)
+    records.push(timestampMs === undefined ? record : { ...record, timestampMs })
   }
   if (reader.remaining !== 0) throw corrupt(`${reader.remaining} bytes after the last record`)
   return records

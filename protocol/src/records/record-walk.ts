@@ -6,6 +6,7 @@ import { maxBatchBytes, maxStoredBatchBytes, maxStoredLargeBytes } from '../comm
 import { decompress } from '../compression/compression.ts'
 import { neverMs } from './expiry.ts'
 import {
+  appendTimestampOf,
   batchHeaderBytes,
   holdsLetters,
   nativeBatchBytesMax,
@@ -26,6 +27,8 @@ export type HeaderTest = (
 export class WalkedBatch {
   readonly baseOffset: number
   readonly baseTimestampMs: number
+  /** The timestamp of all records, if the leader has replaced the producer's. */
+  readonly appendTimestampMs: number | undefined
   /** The decompressed records. */
   readonly bytes: Uint8Array
   /** Two numbers for each record, its position in `bytes` and its key hash, followed by the end of the last record. */
@@ -45,6 +48,7 @@ export class WalkedBatch {
     this.#recordBytesMax = nativeBatchBytesMax(header)
     this.baseOffset = baseOffset
     this.baseTimestampMs = baseTimestampMs
+    this.appendTimestampMs = appendTimestampOf(header)
     const index =
       begun ??
       new RecordIndex(
@@ -99,7 +103,21 @@ export class WalkedBatch {
   /** Returns a record. With `headersMax`, the headers after that many are left out. */
   recordAt(offset: number, headersMax?: number): DecodedRecord {
     this.#reader.position = this.positionOf(offset)
-    return readRecord(this.#reader, this.baseOffset, this.baseTimestampMs, headersMax)
+    const record = readRecord(this.#reader, this.baseOffset, this.baseTimestampMs, headersMax)
+    const timestampMs = this.appendTimestampMs
+    return timestampMs === undefined ? record : { ...record, timestampMs }
+  }
+
+  /** Returns the base that gives a record its timestamp when the delta that is stored in the record is added. */
+  baseTimestampOf(offset: number): number {
+    if (this.appendTimestampMs === undefined) return this.baseTimestampMs
+    const reader = this.#reader
+    reader.position = this.positionOf(offset)
+    reader.varint()
+    reader.byte()
+    const baseMs = this.appendTimestampMs - reader.varlong()
+    // No base can make up for a delta of about 285,000 years, so such a record keeps the producer's timestamp.
+    return Number.isSafeInteger(baseMs) ? baseMs : this.baseTimestampMs
   }
 
   /** Returns a record's expiry. A dead letter never expires, although it keeps the original header. */

@@ -20,6 +20,8 @@ const patiently = { timeoutMs: 90_000, everyMs: 100 }
 const scenarios: Record<string, ToolScenario> = {
   topics,
   configs,
+  'topic-options': topicOptions,
+  'append-time': appendTime,
   offsets,
   groups,
   cluster,
@@ -101,6 +103,68 @@ async function configs(tools: ToolSession): Promise<void> {
     'describe-broker',
     'ConfigCommand --broker 1 --describe --all',
     /^ message.max.bytes=1048588 /m,
+  )
+}
+
+/** Kafka's tools list the options whose source is the topic. Terraform and Strimzi compare the same ones. */
+async function topicOptions(tools: ToolSession): Promise<void> {
+  const given = [
+    'cleanup.policy=delete',
+    'compression.type=zstd',
+    'max.message.bytes=2147483647',
+    'min.insync.replicas=1',
+    'retention.ms=9223372036854775807',
+    'segment.ms=100',
+  ]
+  const flags = given.map((option) => `--config ${option}`).join(' ')
+  await tools.prints('create', `TopicCommand --topic defined --create ${flags}`, /Created/)
+  const topic = 'ConfigCommand --entity-type topics --entity-name defined'
+  const reads = (name: string, expected: readonly string[]): Promise<void> =>
+    tools.check(name, async () => {
+      const output = await tools.succeed(`${topic} --describe`)
+      const listed = [...output.matchAll(/^ (\S+) sensitive/gm)].map(([, option]) => option)
+      assert.deepEqual(listed.sort(), expected)
+    })
+  await reads('created', given)
+  await tools.prints(
+    'alter',
+    `${topic} --alter --add-config flush.ms=5 --delete-config compression.type,retention.ms,segment.ms`,
+    /Completed/,
+  )
+  await reads('altered', [
+    'cleanup.policy=delete',
+    'flush.ms=5',
+    'max.message.bytes=2147483647',
+    'min.insync.replicas=1',
+  ])
+  for (const option of ['min.insync.replicas=0', 'compression.type=none', 'segment.ms=0'])
+    await tools.refuses(
+      `refused-${option}`,
+      `${topic} --alter --add-config ${option}`,
+      /InvalidConfigurationException/,
+    )
+}
+
+async function appendTime(tools: ToolSession): Promise<void> {
+  await tools.prints(
+    'create',
+    'TopicCommand --topic stamped --create --partitions 1 --config message.timestamp.type=LogAppendTime',
+    /Created/,
+  )
+  const beforeMs = Date.now()
+  await tools.succeed('ConsoleProducer --topic stamped --compression-codec lz4', 'a\nb\n')
+  const consume = 'consumer.ConsoleConsumer --topic stamped --partition 0 --offset 0'
+  await tools.check('consume', async () => {
+    const output = await tools.succeed(
+      `${consume} --max-messages 2 --formatter-property print.timestamp=true`,
+    )
+    const timestampMs = Number(/^LogAppendTime:(\d+) a$/m.exec(output)?.[1])
+    assert(timestampMs >= beforeMs && timestampMs <= Date.now(), output)
+  })
+  await tools.prints(
+    'by-time',
+    `GetOffsetShell --topic stamped --time ${beforeMs}`,
+    /^stamped:0:0$/m,
   )
 }
 

@@ -11,6 +11,7 @@ const timeout = 400_000
 test.for([
   ['franz-go', '^Test(GroupETL|GroupSimple|SCRAM.*)$'],
   ['tools', '^compatibility$'],
+  ['tools', '^(topic-options|append-time)$'],
   ['tools', '^(topics|configs|offsets|groups|verifiable-cooperative)$'],
   [
     'kafka-go',

@@ -5,6 +5,7 @@
 import { type DiagnoseReply, type Diagnosis, type Finding, isLetterTopic } from '@quorate/protocol'
 import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
 import { sizeLevel } from '../../limits/level.ts'
+import { stayingNodes } from '../../metadata/execute-nodes.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { FullDisks } from '../../partition/intake/full-disks.ts'
@@ -80,6 +81,7 @@ function roundOf(
     unanswered,
     away,
     hasQuorum,
+    hasThreeNodes: stayingNodes(context.metadata().state).length >= 3,
     fullDisks: fullDisksOf(context, answers),
     metadata: context.metadata(),
     isLimited: !seesAll(context, request),

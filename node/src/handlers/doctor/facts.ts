@@ -43,6 +43,8 @@ export interface DiagnosisContext {
   /** The nodes that `askedNode` cannot reach. `hasQuorum` says whether it reaches the metadata leader or a majority. */
   readonly away: readonly string[]
   readonly hasQuorum: boolean
+  /** True if the cluster has at least three nodes that are not leaving. */
+  readonly hasThreeNodes: boolean
   readonly fullDisks: FullDisks
   readonly metadata: MetadataMachine
   /** True if the caller lacks the role monitor, so that the diagnosis must not describe the nodes. */

@@ -50,6 +50,7 @@ import {
 } from './failures.ts'
 import { changingProtocol, kafkaFindings, partlyCommitted } from './kafka-groups.ts'
 import { disksFull, intakeRefuses, limitFindings, walBehind } from './refusals.ts'
+import { twoReplicas } from './replicas.ts'
 import { neverMs } from './summary.ts'
 import { thresholds } from './thresholds.ts'
 import { errorClause, finding } from './verdicts.ts'
@@ -72,6 +73,8 @@ export function diagnosisOf(facts: Facts): Diagnosis {
   }: Judgement = group
     ? judge({ ...facts, group })
     : { findings: given(diskSlow(facts), replicationSlow(facts)) }
+  // Two replicas are the most that two nodes allow, so there they are only a remark.
+  const two = given(twoReplicas(facts))
   // A backlog or a slow disk is often the reason for the other refusals, so only full disks come before them.
   const all = given(
     disksFull(facts),
@@ -82,6 +85,7 @@ export function diagnosisOf(facts: Facts): Diagnosis {
     scheduleAhead(facts),
     restoredHalfMessages(facts),
     compactionStopped(facts),
+    ...(facts.hasThreeNodes ? two : []),
   )
   const refusal = facts.refusal ?? all.find(({ verdict }) => verdict === 'sends-refused')?.cause
   const [first = delayedOnly(facts) ?? healthy(facts), ...also] = all
@@ -90,7 +94,7 @@ export function diagnosisOf(facts: Facts): Diagnosis {
     ...(group && { group: group.name }),
     ...(group?.protocol && { protocol: group.protocol }),
     ...first,
-    also: [...also, ...remarks],
+    also: [...also, ...remarks, ...(facts.hasThreeNodes ? [] : two)],
     evidence: evidenceOf({ ...facts, refusal }),
     ...(scale && { scale }),
   }

@@ -137,6 +137,11 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
     `A limit of the topic or the group is at least ${100 * warningShare}% full.`,
     'Follow the advice before the limit is reached.',
   ),
+  'two-replicas': row(
+    'D26',
+    'The topic has two replicas, so a partition stops as soon as either of its nodes is down.',
+    'Run `topic alter --replicas 3`.',
+  ),
   'scheduled-only': row(
     'D15',
     'Records are waiting only for their delay, their schedule or a retry.',

@@ -14,6 +14,7 @@ import { metadataAdapters } from './metadata.ts'
 import { mirrorMethod } from './mirror.ts'
 import { nativeOffsetsMethod } from './native-offsets.ts'
 import { produceAdapters } from './produce.ts'
+import { reassignmentAdapters } from './reassignments.ts'
 import type { KafkaAdapters } from './session.ts'
 import { topicAdapters } from './topics.ts'
 import { transactionLookupMethod } from './transaction-lookup.ts'
@@ -26,6 +27,7 @@ export const adapters: KafkaAdapters = {
   ...metadataAdapters,
   ...logDirAdapters,
   ...topicAdapters,
+  ...reassignmentAdapters,
   ...groupAdapters,
   ...consumerGroupAdapters,
   ...groupOffsetAdapters,

@@ -50,7 +50,9 @@ type Context = PartitionsContext & CheckContext & Needs<'host' | 'peers'>
 type Request = KafkaCall<{ readonly writes: readonly KafkaWrite[] }>
 type HoldRequest = KafkaCall<Request['body'] & { readonly transactionalId: string }>
 type Respond = (results: readonly KafkaWritten[]) => void
-type WriteAnswer = Pick<WriteResult, 'error' | 'detail' | 'offset' | 'duplicate'>
+type WriteAnswer = Pick<WriteResult, 'error' | 'detail' | 'offset' | 'duplicate'> & {
+  readonly appendTimestampMs?: number | undefined
+}
 
 const overloaded: WriteAnswer = { error: 'QUORATE_OVERLOADED', offset: -1, duplicate: false }
 
@@ -244,32 +246,35 @@ function* append(
   // because the batch becomes readable only after its commit.
   const batch = transaction ? withoutTransactionalFlag(sent) : sent
   const header = transaction ? readBatchHeader(batch) : sentHeader
-  const { error, detail, offset, duplicate } = yield* waitFor<WriteAnswer>((resume) => {
-    const { caller } = request
-    const isFlowControlled = header.producerId < 0
-    const start = (answered?: () => void): void => {
-      const respond = (answer: WriteAnswer): void => {
-        answered?.()
-        resume(answer)
+  const { error, detail, offset, duplicate, appendTimestampMs } = yield* waitFor<WriteAnswer>(
+    (resume) => {
+      const { caller } = request
+      const isFlowControlled = header.producerId < 0
+      const start = (answered?: () => void): void => {
+        const respond = (answer: WriteAnswer): void => {
+          answered?.()
+          resume(answer)
+        }
+        if (
+          !local.replica.send({
+            type: 'write',
+            header,
+            batch,
+            transaction,
+            caller,
+            isFlowControlled,
+            resumption,
+            wantsTimestamp: true,
+            respond,
+          })
+        )
+          respond(overloaded)
       }
-      if (
-        !local.replica.send({
-          type: 'write',
-          header,
-          batch,
-          transaction,
-          caller,
-          isFlowControlled,
-          resumption,
-          respond,
-        })
-      )
-        respond(overloaded)
-    }
-    if (!isFlowControlled) start()
-    else if (!windowOf(context, windows, local)?.add({ bytes: batch.byteLength, start }))
-      resume(overloaded)
-  })
+      if (!isFlowControlled) start()
+      else if (!windowOf(context, windows, local)?.add({ bytes: batch.byteLength, start }))
+        resume(overloaded)
+    },
+  )
   // Report a duplicate as a success only if the partition knows its offset, which means that its sequence numbers match
   // a recent batch exactly. Any other duplicate gets a sequence error, because some clients reuse the sequence numbers
   // of an abandoned batch for new records. If the producer was evicted, an exact match has no offset. It is a success
@@ -277,7 +282,11 @@ function* append(
   const isStored = offset >= 0 || (duplicate && transaction === undefined)
   if (error === undefined && isStored) {
     if (!transaction || heldContents.note(transaction.id, shardOf(local), batch))
-      return { errorCode: kafkaErrors.NONE, baseOffset: offset }
+      return {
+        errorCode: kafkaErrors.NONE,
+        baseOffset: offset,
+        logAppendTimeMs: appendTimestampMs ?? -1,
+      }
     const reuse = 'the transaction already has other records with this sequence number'
     return refused(new QuorateError('QUORATE_OUT_OF_ORDER_SEQUENCE', reuse))
   }

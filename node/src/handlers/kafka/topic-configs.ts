@@ -1,20 +1,44 @@
-// The table of Kafka's topic options, and their translation to and from quorate's. An option that only tunes Kafka is
-// accepted and ignored, because tools such as MirrorMaker and Kafka Streams set many of them. DescribeConfigs reports a
-// fixed value for such an option, whatever was set.
+// The table of Kafka's topic options. It validates their changes, and describes them as Kafka does. An option that only
+// tunes Kafka is accepted and kept, because tools such as Terraform, MirrorMaker and Kafka Streams set many of them.
+// metadata/kafka-topic-configs.ts says which options have an effect.
 
 import {
+  collectTopicOptions,
   type TopicOption,
   type TopicOptionValues,
   topicOption,
-  topicOptionList,
-  topicOptions,
-  unlimited,
 } from '@quorate/protocol/private'
 import { KafkaArgumentError } from '../../api/kafka-errors.ts'
+import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
-import { segmentDefault, type TopicConfig, topicConfig } from '../../metadata/topic-config.ts'
+import {
+  type KafkaOptionChanges,
+  listItems,
+  nativeOptionOf,
+} from '../../metadata/kafka-topic-configs.ts'
+import {
+  alteredConfig,
+  segmentDefault,
+  type TopicConfig,
+  topicConfig,
+} from '../../metadata/topic-config.ts'
+import {
+  anyText,
+  type ConfigType,
+  cleanupPolicies,
+  configTypes,
+  int,
+  long,
+  longMax,
+  oneOf,
+  orMinusOne,
+  ratio,
+  replicaList,
+  trueOrFalse,
+  type ValueRule,
+  valueLengthMax,
+} from './config-values.ts'
 
-const configTypes = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 }
 const configSources = { topic: 1, default: 5 }
 /** The operations of IncrementalAlterConfigs. `append` and `subtract` change an option that is a list. */
 export const configOperations = { set: 0, delete: 1, append: 2, subtract: 3 }
@@ -31,68 +55,62 @@ export interface KafkaConfigEntry {
   readonly type: ConfigType
   readonly value: string
   readonly defaultValue: string
+  /** True if the topic has its own value, which may equal the default. */
+  readonly isSet: boolean
 }
 
-type ConfigType = keyof typeof configTypes
-type OptionName = TopicOption['name']
-type ConfigRow = { readonly type: ConfigType } & (
-  | { readonly option: TopicOption }
-  | { readonly valueFor: (replicas: number) => string }
-)
-
-function mapped(type: ConfigType, name: OptionName): ConfigRow {
-  return { type, option: { name, ...topicOptions[name] } }
-}
-
-function fixed(type: ConfigType, value: string | number | boolean): ConfigRow {
-  return { type, valueFor: () => String(value) }
-}
-
-const longMax = '9223372036854775807'
+/** An option that has no effect also has the value that is described while it is not set. */
+type ConfigRow = readonly [
+  rule: ValueRule,
+  unsetValue?: string | number | bigint | boolean | ((replicas: number) => number),
+]
 
 const table: ReadonlyMap<string, ConfigRow> = new Map(
   Object.entries<ConfigRow>({
-    'cleanup.policy': mapped('list', 'cleanupPolicy'),
-    'delete.retention.ms': mapped('long', 'deleteRetentionMs'),
-    'max.message.bytes': mapped('int', 'maxMessageBytes'),
-    'min.compaction.lag.ms': mapped('long', 'minCompactionLagMs'),
-    'retention.bytes': mapped('long', 'retentionBytes'),
-    'retention.ms': mapped('long', 'retentionMs'),
-    'segment.bytes': mapped('int', 'segmentBytes'),
-    'segment.ms': mapped('long', 'segmentMs'),
-    unsettled: mapped('string', 'unsettled'),
+    'cleanup.policy': [cleanupPolicies],
+    'delete.retention.ms': [long(0n)],
+    'max.message.bytes': [int(0n)],
+    'message.timestamp.type': [oneOf('CreateTime', 'LogAppendTime')],
+    'min.compaction.lag.ms': [long(0n)],
+    'retention.bytes': [long()],
+    'retention.ms': [orMinusOne(long(0n), 'unlimited')],
+    // This is the minimum of Kafka 3. Kafka 4 demands 1 MiB, which would refuse older definitions of topics.
+    'segment.bytes': [int(14n)],
+    'segment.ms': [long(1n)],
+    unsettled: [oneOf('keep', 'expire')],
 
-    'compression.gzip.level': fixed('int', -1),
-    'compression.lz4.level': fixed('int', 9),
-    'compression.type': fixed('string', 'producer'),
-    'compression.zstd.level': fixed('int', 3),
-    'file.delete.delay.ms': fixed('long', 0),
-    'flush.messages': fixed('long', 1),
-    'flush.ms': fixed('long', 0),
-    'follower.replication.throttled.replicas': fixed('list', ''),
-    'index.interval.bytes': fixed('int', 4096),
-    'leader.replication.throttled.replicas': fixed('list', ''),
-    'local.retention.bytes': fixed('long', -2),
-    'local.retention.ms': fixed('long', -2),
-    'max.compaction.lag.ms': fixed('long', longMax),
-    'message.downconversion.enable': fixed('boolean', false),
-    'message.format.version': fixed('string', '3.0-IV1'),
-    'message.timestamp.after.max.ms': fixed('long', longMax),
-    'message.timestamp.before.max.ms': fixed('long', longMax),
-    'message.timestamp.difference.max.ms': fixed('long', longMax),
-    'message.timestamp.type': fixed('string', 'CreateTime'),
-    'min.cleanable.dirty.ratio': fixed('double', 0.5),
-    'min.insync.replicas': {
-      type: 'int',
-      valueFor: (replicas) => String(Math.floor(replicas / 2) + 1),
-    },
-    preallocate: fixed('boolean', false),
-    'remote.log.copy.disable': fixed('boolean', false),
-    'remote.log.delete.on.disable': fixed('boolean', false),
-    'remote.storage.enable': fixed('boolean', false),
-    'segment.index.bytes': fixed('int', 10_485_760),
-    'segment.jitter.ms': fixed('long', 0),
-    'unclean.leader.election.enable': fixed('boolean', false),
+    'compression.gzip.level': [orMinusOne(int(1n, 9n), 'the default'), -1],
+    'compression.lz4.level': [int(1n, 17n), 9],
+    'compression.type': [
+      oneOf('producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'),
+      'producer',
+    ],
+    'compression.zstd.level': [int(-131_072n, 22n), 3],
+    'file.delete.delay.ms': [long(0n), 0],
+    'flush.messages': [long(1n), 1],
+    'flush.ms': [long(0n), 0],
+    'follower.replication.throttled.replicas': [replicaList, ''],
+    'index.interval.bytes': [int(0n), 4096],
+    'leader.replication.throttled.replicas': [replicaList, ''],
+    'local.retention.bytes': [long(-2n), -2],
+    'local.retention.ms': [long(-2n), -2],
+    'max.compaction.lag.ms': [long(1n), longMax],
+    'message.downconversion.enable': [trueOrFalse, false],
+    'message.format.version': [anyText, '3.0-IV1'],
+    'message.timestamp.after.max.ms': [long(0n), longMax],
+    'message.timestamp.before.max.ms': [long(0n), longMax],
+    'message.timestamp.difference.max.ms': [long(0n), longMax],
+    'min.cleanable.dirty.ratio': [ratio, 0.5],
+    'min.insync.replicas': [int(1n), (replicas) => Math.floor(replicas / 2) + 1],
+    preallocate: [trueOrFalse, false],
+    'remote.copy.lag.bytes': [long(-1n), 0],
+    'remote.copy.lag.ms': [long(-1n), 0],
+    'remote.log.copy.disable': [trueOrFalse, false],
+    'remote.log.delete.on.disable': [trueOrFalse, false],
+    'remote.storage.enable': [trueOrFalse, false],
+    'segment.index.bytes': [int(4n), 10_485_760],
+    'segment.jitter.ms': [long(0n), 0],
+    'unclean.leader.election.enable': [trueOrFalse, false],
   }),
 )
 
@@ -106,22 +124,28 @@ export const resetOfAll: readonly KafkaConfigChange[] = [...table.keys()].map((n
   value: null,
 }))
 
+/**
+ * Describes all options of a topic. One that a Kafka client has set has the text that was given. One that was changed in
+ * another way counts as set if it differs from its default.
+ */
 export function describedConfigs(config: TopicConfig, replicas: number): KafkaConfigEntry[] {
-  return [...table].map(([name, row]) => {
-    const value =
-      'option' in row ? String(topicOption(config, row.option.name)) : row.valueFor(replicas)
-    const defaultValue = 'option' in row ? String(defaultOf(config, row.option.name)) : value
-    return { name, type: row.type, value, defaultValue }
+  return [...table].map(([name, [{ type }, unsetValue]]) => {
+    const option = nativeOptionOf(name)
+    const fixed = typeof unsetValue === 'function' ? unsetValue(replicas) : unsetValue
+    const defaultValue = String(option ? defaultOf(config, option) : fixed)
+    const text = config.kafkaOptions?.[name]
+    const value = text ?? (option ? String(topicOption(config, option.name)) : defaultValue)
+    return { name, type, value, defaultValue, isSet: text !== undefined || value !== defaultValue }
   })
 }
 
 /** Returns an option as CreateTopics and DescribeConfigs report it. */
 export function configOf(
-  { name, type, value, defaultValue }: KafkaConfigEntry,
+  { name, type, value, defaultValue, isSet }: KafkaConfigEntry,
   includeSynonyms = false,
 ) {
   const byDefault = { name, value: defaultValue, source: configSources.default }
-  const own = value === defaultValue ? undefined : { name, value, source: configSources.topic }
+  const own = isSet ? { name, value, source: configSources.topic } : undefined
   return {
     name,
     value,
@@ -158,7 +182,7 @@ export function describedBroker(
     'num.partitions': limits.autoCreatePartitions,
   }).map(([name, value]): KafkaConfigEntry => {
     const type = typeof value === 'number' ? 'int' : 'boolean'
-    return { name, type, value: String(value), defaultValue: String(value) }
+    return { name, type, value: String(value), defaultValue: String(value), isSet: false }
   })
   const defaults = describedConfigs(topicConfig({}), replicas).flatMap((entry) => {
     const name = brokerNames.get(entry.name)
@@ -171,103 +195,84 @@ export function describedBroker(
  * Returns the default of an option. For `unsettled`, the current value counts as the default, so that Kafka tools
  * neither reset it nor copy it to a Kafka cluster, which would refuse it.
  */
-function defaultOf(options: TopicOptionValues, name: OptionName): string | number {
-  if (name === 'segmentBytes') return segmentDefault(name, topicOption(options, 'retentionBytes'))
-  if (name === 'segmentMs') return segmentDefault(name, topicOption(options, 'retentionMs'))
-  return name === 'unsettled' ? topicOption(options, name) : topicOptions[name].default
+function defaultOf(config: TopicConfig, { name, default: usual }: TopicOption): string | number {
+  if (name === 'segmentBytes') return segmentDefault(name, config.retentionBytes)
+  if (name === 'segmentMs') return segmentDefault(name, config.retentionMs)
+  return name === 'unsettled' ? topicOption(config, name) : usual
+}
+
+export interface ConfigChange {
+  /** The topic's options after the change. */
+  readonly after: TopicConfig
+  /** The fields of the metadata request that makes the change. */
+  readonly request: { config: TopicOptionValues; kafkaOptions?: KafkaOptionChanges }
 }
 
 /**
- * Translates changes of Kafka options into quorate's options. An option above the cluster's feature level is ignored.
- * Throws a KafkaArgumentError if a change is refused.
+ * Validates changes of Kafka options, and translates them for a cluster with this feature level. Throws a
+ * KafkaArgumentError if a change is refused.
  */
-export function changedOptions(
-  before: TopicOptionValues,
+export function configChange(
+  before: TopicConfig,
   changes: readonly KafkaConfigChange[],
   level: number,
-): TopicOptionValues {
-  /** The new value of each option that is changed, or undefined for its default. */
-  const values = new Map<OptionName, string | number | undefined>()
-  for (const change of changes) {
-    const row = table.get(change.name)
-    if (change.configOperation !== configOperations.delete) check(change, row)
-    if (row !== undefined && 'option' in row && row.option.level <= level)
-      values.set(row.option.name, valueAfter(change, row.option, before))
-  }
-  let options: TopicOptionValues = {}
-  // Follow the order of `topicOptionList`. It has the retention limits before the segment limits, whose
-  // defaults depend on them.
-  for (const { name } of topicOptionList) {
-    if (values.has(name))
-      options = {
-        ...options,
-        [name]: values.get(name) ?? defaultOf({ ...before, ...options }, name),
-      }
-  }
-  // Unlike Kafka, quorate refuses a `segmentBytes` above `retentionBytes`, so an explicit value is lowered to fit.
-  // A default value needs no such care, because it is derived from `retentionBytes` again.
-  const isDerived = before.segmentBytes === defaultOf(before, 'segmentBytes')
-  const segmentBytes = options.segmentBytes ?? (isDerived ? 0 : (before.segmentBytes ?? 0))
-  const limitBytes = topicOption({ ...before, ...options }, 'retentionBytes')
-  return limitBytes !== unlimited && segmentBytes > limitBytes
-    ? { ...options, segmentBytes: limitBytes }
-    : options
+): ConfigChange {
+  // As in Kafka, deleting an unknown option is no error.
+  const texts = changes
+    .filter(
+      ({ name, configOperation }) => table.has(name) || configOperation !== configOperations.delete,
+    )
+    .map((change) => [change.name, textAfter(change, before)] as const)
+  const kafkaOptions = Object.fromEntries(texts)
+  const after = alteredConfig(before, {}, kafkaOptions)
+  checkCompactionLags(after)
+  if (level >= sizeLevel) return { after, request: { config: {}, kafkaOptions } }
+  if (after.timestampType === 'LogAppendTime')
+    throw invalidConfig(
+      `message.timestamp.type cannot be "LogAppendTime" until all nodes are upgraded to feature level ${sizeLevel}`,
+    )
+  // Older nodes know neither the texts nor the newer options, so only the other values are stored.
+  const named = new Set(texts.map(([name]) => nativeOptionOf(name)?.name))
+  const config = collectTopicOptions(({ name, level: needed }) => {
+    const value = topicOption(after, name)
+    const isChanged = named.has(name) || value !== topicOption(before, name)
+    return isChanged && needed <= level ? value : undefined
+  })
+  return { after: alteredConfig(before, config), request: { config } }
 }
 
-const wholeNumber = { pattern: /^[+-]?\d{1,19}$/, text: 'a whole number' }
-const syntax: { readonly [Type in ConfigType]?: typeof wholeNumber } = {
-  boolean: { pattern: /^(true|false)$/i, text: 'true or false' },
-  int: wholeNumber,
-  long: wholeNumber,
-  double: { pattern: /^(\d+(\.\d*)?|\.\d+)(e-?\d+)?$/i, text: 'a number' },
-}
-
-function check(change: KafkaConfigChange, row: ConfigRow | undefined): void {
+/** Returns the text that a change gives an option, or null if it deletes the option. */
+function textAfter(change: KafkaConfigChange, before: TopicConfig): string | null {
   const { name, configOperation = configOperations.set, value } = change
-  if (row === undefined) throw invalidConfig(`there is no topic option ${quoted(name)}`)
+  if (configOperation === configOperations.delete) return null
+  const rule = table.get(name)?.[0]
+  if (rule === undefined) throw invalidConfig(`there is no topic option ${quoted(name)}`)
   if (value === null) throw invalidConfig(`${name} needs a value`)
-  if (configOperation !== configOperations.set && row.type !== 'list')
-    throw invalidConfig(`${name} is not a list, so it can only be set or deleted`)
-  const expected = syntax[row.type]
-  if (expected?.pattern.test(value.trim()) === false) throw mustBe(change, expected.text)
-  if (name === 'message.timestamp.type' && value.trim() !== 'CreateTime')
-    throw mustBe(change, "CreateTime, because quorate keeps the producer's timestamps")
-}
-
-/** Returns the value that a change gives an option, clamped to its range, or undefined for the default. */
-function valueAfter(
-  change: KafkaConfigChange,
-  option: TopicOption,
-  before: TopicOptionValues,
-): string | number | undefined {
-  if (change.configOperation === configOperations.delete) return undefined
-  if (option.kind === 'choice') {
-    const value = listAfter(change, String(topicOption(before, option.name)))
-    if (option.choices.includes(value)) return value
-    throw mustBe({ ...change, value }, option.choices.map(quoted).join(' or '))
+  let text = value
+  if (configOperation !== configOperations.set) {
+    if (rule.type !== 'list')
+      throw invalidConfig(`${name} is not a list, so it can only be set or deleted`)
+    const current = describedConfigs(before, 1).find((entry) => entry.name === name)
+    const items = new Set(listItems(current?.value ?? ''))
+    for (const item of listItems(value)) {
+      if (configOperation === configOperations.append) items.add(item)
+      else items.delete(item)
+    }
+    text = [...items].join(',')
   }
-  const value = Number(change.value)
-  if (option.allowsUnlimited && (value === unlimited || value > option.max)) return unlimited
-  if (value < 0)
-    throw mustBe(change, option.allowsUnlimited ? 'at least 0, or -1 for unlimited' : 'at least 0')
-  return Math.min(Math.max(value, option.min), option.max)
+  const { lengthMax = valueLengthMax } = rule
+  if (text.length > lengthMax)
+    throw invalidConfig(`${name} has ${text.length} characters; it can have at most ${lengthMax}`)
+  if (rule.accepts(text.trim())) return text
+  throw invalidConfig(`${name} cannot be ${quoted(text)}; it must be ${rule.expected}`)
 }
 
-/** Applies a change to a list of comma-separated words, and sorts the result. */
-function listAfter(
-  { configOperation = configOperations.set, value }: KafkaConfigChange,
-  before: string,
-): string {
-  const words = new Set(configOperation === configOperations.set ? [] : before.split(','))
-  for (const word of value?.split(',') ?? []) {
-    if (configOperation === configOperations.subtract) words.delete(word.trim())
-    else words.add(word.trim())
-  }
-  return [...words].sort().join(',')
-}
-
-function mustBe({ name, value }: KafkaConfigChange, expected: string): KafkaArgumentError {
-  return invalidConfig(`${name} cannot be ${quoted(value ?? '')}; it must be ${expected}`)
+function checkCompactionLags({ kafkaOptions = {} }: TopicConfig): void {
+  const { 'min.compaction.lag.ms': min, 'max.compaction.lag.ms': max } = kafkaOptions
+  if (min !== undefined && max !== undefined && BigInt(min) > BigInt(max))
+    throw invalidConfig(
+      `min.compaction.lag.ms is ${min}, which is above max.compaction.lag.ms ${max}`,
+    )
 }
 
 function invalidConfig(detail: string): KafkaArgumentError {

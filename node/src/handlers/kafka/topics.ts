@@ -4,7 +4,7 @@
 // ignored, because the operations have their own.
 
 import { isLetterTopic, QuorateError } from '@quorate/protocol'
-import { groupBy, type RequestOf, topicOption, topicOptionList } from '@quorate/protocol/private'
+import { groupBy, type RequestOf } from '@quorate/protocol/private'
 import {
   KafkaArgumentError,
   type KafkaTranslations,
@@ -22,7 +22,7 @@ import {
   topicShapeProblem,
 } from '../../metadata/execute-topics.ts'
 import { type TopicMetadata, wantedReplicas } from '../../metadata/state.ts'
-import { alteredConfig, topicConfig } from '../../metadata/topic-config.ts'
+import { isSameConfig, topicConfig } from '../../metadata/topic-config.ts'
 import { required } from '../../observe/invariants.ts'
 import type { OffsetsAnswer } from '../../partition/reading/positions.ts'
 import { type Task, waitFor } from '../../scheduling/task.ts'
@@ -39,7 +39,7 @@ import { topicFinder } from './metadata.ts'
 import { attempt, type KafkaCall, ready, serveEach } from './operations.ts'
 import type { KafkaAdapters, SessionExchange } from './session.ts'
 import {
-  changedOptions,
+  configChange,
   configOf,
   configOperations,
   describedBroker,
@@ -145,14 +145,15 @@ function* handleCreate(
   if (reservation) throw new QuorateError('QUORATE_INVALID_TOPIC', `${name}; ${reservation}`)
   const shape = shapeOf(context, body)
   const { level } = context.metadata().state
-  const config = topicConfig({ ...kafkaDefaults, ...changedOptions({}, body.configs, level) })
+  const { after, request: options } = configChange(topicConfig(kafkaDefaults), body.configs, level)
   const described = {
     numPartitions: shape.partitions,
     replicationFactor: shape.replicas,
-    configs: describedConfigs(config, shape.replicas).map((entry) => configOf(entry)),
+    configs: describedConfigs(after, shape.replicas).map((entry) => configOf(entry)),
   }
   if (body.dryRun) return described
-  const reply = yield* applyChange(context, { kind: 'create-topic', name, ...shape, config })
+  const topic = { name, ...shape, ...options, config: { ...kafkaDefaults, ...options.config } }
+  const reply = yield* applyChange(context, { kind: 'create-topic', ...topic })
   const id = required(reply.topicId, 'a creation reports the id of its topic')
   yield* awaitUsable(context, id)
   return { ...described, topicId: uuidOf(context, { id }) }
@@ -170,7 +171,10 @@ function shapeOf(
   }
   const { state } = context.metadata()
   const partitions = numPartitions === -1 ? limits.autoCreatePartitions : numPartitions
-  const replicas = replicationFactor === -1 ? defaultReplicas(state) : replicationFactor
+  // Two replicas survive one failure in Kafka, but none under Raft. Three give what the client has asked for.
+  const isRaised = replicationFactor === 2 && nodeShortage(state, 3) === undefined
+  const replicas =
+    replicationFactor === -1 ? defaultReplicas(state) : isRaised ? 3 : replicationFactor
   const shortage = nodeShortage(state, replicas)
   if (shortage !== undefined) throw new QuorateError('QUORATE_NOT_ENOUGH_NODES', shortage)
   const problem = topicShapeProblem(state, replicas, partitions)
@@ -286,13 +290,12 @@ function* handleAlter(
 ): Task {
   const { changes, dryRun } = request.body
   const { name, config: before } = yield* existingTopic(context, request, 'manage')
-  const config = changedOptions(before, changes, context.metadata().state.level)
-  const after = alteredConfig(before, config)
+  const { after, request: options } = configChange(before, changes, context.metadata().state.level)
   // Write nothing to the metadata log if no option changes. MirrorMaker resends every topic's options periodically.
-  const isSame = topicOptionList.every(
-    (each) => topicOption(before, each.name) === topicOption(after, each.name),
-  )
-  if (!dryRun && !isSame) yield* applyChange(context, { kind: 'alter-topic', name, config })
+  if (dryRun || isSameConfig(before, after)) return
+  yield* applyChange(context, { kind: 'alter-topic', name, ...options })
+  // The client's next batch may depend on the change, and may go to any broker.
+  yield* callAll(context, catchUpMethod, {})
 }
 
 function* handleGrow(

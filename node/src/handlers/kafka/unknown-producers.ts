@@ -19,6 +19,7 @@ export interface KafkaWritten {
   readonly errorMessage?: string
   readonly baseOffset: number
   readonly logStartOffset?: number
+  readonly logAppendTimeMs?: number
 }
 
 /** Bounds the memory of one connection. A producer whose stream is displaced needs one more attempt. */

@@ -9,12 +9,15 @@ import {
   type JsonSchema,
   nativeBatchLimit,
   s,
+  topicOption,
 } from '@quorate/protocol/private'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
+import { nativeOptionOf, requestedValue } from '../../metadata/kafka-topic-configs.ts'
 import type { TopicMetadata, TopicPartition } from '../../metadata/machine.ts'
+import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { ReplicaPlace } from '../../replication/places.ts'
 import { all, type Task, waitFor } from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
@@ -95,6 +98,7 @@ function descriptionOf(
   const byPartition = groupBy(known, ({ partition }) => partition)
   return {
     ...summaryOf(context, topic),
+    ...kafkaOptionsField(topic.config),
     partitionStates: topic.partitions.map((places) => {
       const { partition, removing } = places
       const hint = context.cluster.leaders.current({ topicId: topic.id, partition })
@@ -110,6 +114,18 @@ function descriptionOf(
       }
     }),
   }
+}
+
+function kafkaOptionsField(config: TopicConfig): Pick<TopicDescription, 'kafkaOptions'> {
+  if (config.kafkaOptions === undefined) return {}
+  const kafkaOptions = Object.entries(config.kafkaOptions).map(([name, value]) => {
+    const option = nativeOptionOf(name)
+    if (option === undefined) return { name, value, effect: 'none' as const }
+    const used = topicOption(config, option.name)
+    if (used === requestedValue(option, value)) return { name, value, effect: 'full' as const }
+    return { name, value, effect: 'adjusted' as const, usedValue: String(used) }
+  })
+  return { kafkaOptions }
 }
 
 /**

@@ -16,7 +16,7 @@ import { limits } from '../../limits/limits.ts'
 import { defaultReplicas } from '../../metadata/execute-nodes.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { wantedReplicas } from '../../metadata/state.ts'
-import { reportedOptions } from '../../metadata/topic-config.ts'
+import { nativeConfig, reportedOptions } from '../../metadata/topic-config.ts'
 import type { Task } from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { applyChange, reachLevel, synchronize } from '../common/metadata.ts'
@@ -96,7 +96,7 @@ function* handleList(context: Context, request: ApiRequest<'list'>): ReplyTask<'
   if (pattern === undefined) {
     // A request without a pattern comes from a client that does not use paging. All topics must then fit in one
     // reply, so options that have their default value are left out.
-    return { topics: all.map((topic) => summaryOf(context, topic, topic.config)) }
+    return { topics: all.map((topic) => summaryOf(context, topic, nativeConfig(topic.config))) }
   }
   const left = all.filter(({ name }) => name > after && subjectMatches(pattern, name))
   const topics = yield* context.shares.unhurried(

@@ -4,7 +4,6 @@
 import type { Bundle, BundledRecord, ErrorCode, Receipt } from '@quorate/protocol'
 import { delayMsMax, timerHash } from '@quorate/protocol/private'
 import { idempotencyWindowOf, type TopicConfig } from '../../metadata/topic-config.ts'
-import { changeBatch } from '../parts/change-codec.ts'
 import { idempotencyKeys } from '../parts/idempotency-keys.ts'
 import type { LeaderContext } from '../service/leader-service.ts'
 import type { CompoundDraft } from './compound-draft.ts'
@@ -89,7 +88,7 @@ function store(
   }
   if (delay === undefined) {
     const offset = draft.nextOffset
-    draft.add({ kind: 'records', batch: changeBatch(batch) })
+    draft.add({ kind: 'records', batch: draft.newBatch(batch) })
     return { error: undefined, duplicate: false, offset, number: 0, dueMs: nowMs }
   }
   const delayMs = 'afterMs' in delay ? delay.afterMs : Math.max(0, delay.atMs - nowMs)

@@ -14,7 +14,7 @@ import { required } from '../../observe/invariants.ts'
 import type { LimitProbe } from '../../observe/probes.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
-import { isReadable, writeChange } from '../parts/change-codec.ts'
+import { changeBatch, isReadable, writeChange } from '../parts/change-codec.ts'
 import type { ChangeBatch, HeldChange } from '../parts/held-change.ts'
 import type { Part, PartKind } from '../parts/part.ts'
 
@@ -67,6 +67,11 @@ export class CompoundDraft {
 
   part<Kind extends Part>(kind: PartKind<Kind>): Kind {
     return this.#admission.part(kind)
+  }
+
+  /** Prepares a batch that enters this log for the first time. A copy of a held batch keeps its bytes instead. */
+  newBatch(batch: Chunks): ChangeBatch {
+    return changeBatch(this.#admission.timestamped(batch))
   }
 
   /**

@@ -6,7 +6,6 @@ import { type Chunks, deadlineOf, type PartitionName, type TransactResult } from
 import { limits } from '../../limits/limits.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
-import { changeBatch } from '../parts/change-codec.ts'
 import { holds } from '../parts/holds.ts'
 import type { CompoundDraft } from './compound-draft.ts'
 import {
@@ -53,7 +52,7 @@ export function judgeKafkaHold(
     unlessBytesFit(batch, draft, config)
   if (refusal !== undefined) return refusal
   const offset = draft.nextOffset + (hold?.kafka?.records ?? 0)
-  draft.add({ kind: 'kafka-hold', id, home, offset, batch: changeBatch(batch) })
+  draft.add({ kind: 'kafka-hold', id, home, offset, batch: draft.newBatch(batch) })
   return offset
 }
 

@@ -5,7 +5,6 @@
 import type { Chunks, TransactResult } from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
-import { changeBatch } from '../parts/change-codec.ts'
 import { delays } from '../parts/delays.ts'
 import { weightOf } from '../parts/held-change.ts'
 import { heldDelays } from '../parts/held-delays.ts'
@@ -51,7 +50,7 @@ export function addDelayed(
   { batch, dueMs, hash }: NewDelayed & { readonly dueMs: number },
 ): number {
   const number = draft.part(delays).nextNumber
-  draft.add({ kind: 'delay', number, dueMs, batch: changeBatch(batch) })
+  draft.add({ kind: 'delay', number, dueMs, batch: draft.newBatch(batch) })
   if (hash !== undefined) nameDelayed(draft, hash, number)
   return number
 }

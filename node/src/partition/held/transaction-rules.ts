@@ -14,7 +14,6 @@ import {
 import { cancellingDueMs } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
-import { changeBatch } from '../parts/change-codec.ts'
 import { commits } from '../parts/commits.ts'
 import { delays } from '../parts/delays.ts'
 import { type Checks, type Owner, weightOf } from '../parts/held-change.ts'
@@ -49,7 +48,7 @@ export function judgeCommit(
     return 'lease-lost'
   }
   draft.add({ kind: 'commit', id, others })
-  if (batch.byteLength > 0) draft.add({ kind: 'records', batch: changeBatch(batch) })
+  if (batch.byteLength > 0) draft.add({ kind: 'records', batch: draft.newBatch(batch) })
   return 'committed'
 }
 
@@ -95,7 +94,7 @@ export function judgeHold(
     (isExempt ? undefined : held.delay && unlessDelayFits(held.delay, draft, table.passed.nowMs)) ??
     (isOnlyMove || isExempt ? undefined : unlessBytesFit(batch, draft, config))
   if (refusal !== undefined) return refusal
-  draft.add({ kind: 'hold', id, number: part, parts, owner, batch: changeBatch(batch) })
+  draft.add({ kind: 'hold', id, number: part, parts, owner, batch: draft.newBatch(batch) })
   holdDelay(held, draft)
   // A schedule that is set after this hold supersedes the timer, so the commit can end no other schedule.
   reportReplacement(held.author, cancels ? 'hold-cancel' : 'hold', held.delay?.timer, draft)

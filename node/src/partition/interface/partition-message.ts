@@ -42,7 +42,9 @@ export interface WriteCommand {
   readonly marksResend?: boolean
   /** Set for a Kafka producer, which cannot start again at sequence 0 if the partition has forgotten it. */
   readonly resumption?: Resumption
-  respond(result: WriteResult): void
+  /** True if the answer must have `appendTimestampMs` in a topic with `LogAppendTime`. */
+  readonly wantsTimestamp?: boolean
+  respond(result: WriteResult & { readonly appendTimestampMs?: number | undefined }): void
 }
 
 export interface FetchCommand {

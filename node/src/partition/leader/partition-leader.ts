@@ -63,6 +63,8 @@ export interface LeaderDependencies
   readonly level: ClusterLevel
   readonly shared: SharedServices
   readonly config: LeaderContext['config']
+  /** Returns true if the topic has `LogAppendTime`, as far as this node knows. */
+  setsTimestamps(): boolean
   readonly event: TellEvent
   /** Queues a `propose` message after the messages that are already in the actor's mailbox. */
   proposeSoon(): void
@@ -233,6 +235,10 @@ export class PartitionLeader implements LeaderContext {
     if (admission === undefined) return
     admission.isMemoryShort =
       memoryShortageOf(this.host.shard, this.#dependencies.shared) !== undefined
+    // Log time would not do, because it never goes back, and so stays wrong after a clock has run ahead.
+    admission.appendTimestampMs = this.#dependencies.setsTimestamps()
+      ? this.clusterTimeMs()
+      : undefined
     const run = this.#draft(admission)
     this.#thinRolls(run, admission)
     for (const service of this.#services) service.propose?.(run, admission)

@@ -33,6 +33,7 @@ import { type EvictedProducer, producers } from '../parts/producers.ts'
 import { receipts } from '../parts/receipts.ts'
 import { schedules } from '../parts/schedules.ts'
 import type { LeaderAddress, LeaderContext, LeaderService } from '../service/leader-service.ts'
+import { answeringTimestamp } from './append-timestamps.ts'
 
 /** The probes that record rare refusals, so that simulations can show that they reached them. */
 const refusals = new Map<ErrorCode, Parameters<NodeProbe['reached']>[0]>([
@@ -188,8 +189,10 @@ export class WriteService implements LeaderService {
     const decision = admission.admit(header, run.appendTimeMs, evicted)
     // The mark tells the Kafka door that a resend matches its original, although the offset is unknown.
     const isMarked = decision.kind === 'duplicate' && (given.marksResend || decision.wasEvicted)
-    const write = isMarked ? marked(given) : given
-    const refusal = decision.kind === 'duplicate' ? undefined : this.#leadership.intakeRefusal()
+    const isResend = decision.kind === 'duplicate'
+    const timed = answeringTimestamp(given, isResend, admission, host, run.appendTimeMs)
+    const write = isMarked ? marked(timed) : timed
+    const refusal = isResend ? undefined : this.#leadership.intakeRefusal()
     if (refusal !== undefined) this.#queue.refuse(write, 'QUORATE_OVERLOADED', undefined, refusal)
     else if (write.bundle !== undefined && decision.kind !== 'refused') {
       this.#admitBundle(write, write.bundle, decision, new CompoundDraft(run, admission), evicted)
@@ -198,7 +201,7 @@ export class WriteService implements LeaderService {
     } else if (decision.kind === 'append') {
       if (evicted) this.#restore(evicted, new CompoundDraft(run, admission))
       const { baseOffset } = decision
-      const payload = stampBatch(batch, baseOffset, host.term)
+      const payload = stampBatch(admission.timestamped(batch), baseOffset, host.term)
       const entry = run.addRecords(payload, { baseOffset, lastOffsetDelta: header.lastOffsetDelta })
       admission.appended(entry)
       this.#queue.await(entry.index, write)

@@ -5,7 +5,8 @@
 // write comes here from write-service.ts, and goes on to raft-host.ts.
 
 import { noProbe } from '@quorate/actors'
-import { type BatchHeader, QuorateError } from '@quorate/protocol'
+import { type BatchHeader, type Chunks, QuorateError } from '@quorate/protocol'
+import { withAppendTime } from '@quorate/protocol/private'
 import type { ClusterLevel } from '../../limits/level.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
@@ -41,6 +42,8 @@ export type Admitted =
 export class BatchAdmission {
   /** True while a node that stores the partition is short of memory. The leader sets it before each proposal. */
   isMemoryShort = false
+  /** The timestamp of new records, or undefined if they keep their own. The leader sets it before each proposal. */
+  appendTimestampMs: number | undefined
   readonly probe: NodeProbe
   readonly #end: PartitionMachine
   readonly #level: Pick<ClusterLevel, 'has'>
@@ -94,6 +97,12 @@ export class BatchAdmission {
   /** Returns one part of the state, including the effects of uncommitted entries. The caller must not modify it. */
   part<Kind extends Part>(kind: PartKind<Kind>): Kind {
     return this.#end.part(kind)
+  }
+
+  /** Returns a batch that enters this log for the first time, with the timestamps that its topic demands. */
+  timestamped(batch: Chunks): Chunks {
+    const { appendTimestampMs } = this
+    return appendTimestampMs === undefined ? batch : withAppendTime(batch, appendTimestampMs)
   }
 
   /**

@@ -7,7 +7,8 @@
 //           / key tombstone:varint(-1 or 0) batch               ; if `length` is negated, which needs feature level 8
 //
 // `stored` is the original append time, and `timestamp` is relative to it. `kept-time` is 0 unless the record is a
-// tombstone. The second form of `content` is a *whole batch*, which readers get as it is. It holds either one record that
+// tombstone. If the timestamp is a `LogAppendTime`, which needs feature level 8, -1 - `kept-time` is stored in its place.
+// The second form of `content` is a *whole batch*, which readers get as it is. It holds either one record that
 // is too large without compression, or records that cannot be decoded.
 
 import {
@@ -21,6 +22,7 @@ import {
   type WalkedBatch,
 } from '@quorate/protocol'
 import {
+  appendTimeAttributes,
   compressionNumber,
   sealBatch,
   skipField,
@@ -48,6 +50,8 @@ export interface RawRecord extends KeyedRecord {
   readonly contentTo: number
   readonly isTombstone: boolean
   readonly timestampMs: number
+  /** True if the leader has replaced the producer's timestamp, as `LogAppendTime` demands. */
+  readonly hasAppendTimestamp: boolean
   /** The time at which the record was originally appended. */
   readonly storedMs: number
   /** The steady time (see `Kept.jumpsMs`) at which a pass first copied this tombstone. Otherwise it is 0. */
@@ -64,6 +68,11 @@ export function packedBytesOf({ contentFrom, contentTo }: RawRecord): number {
   return usualHeadBytes + contentTo - contentFrom
 }
 
+/** Returns the field `kept-time`. */
+function keptFieldOf(keptMs: number, hasAppendTimestamp: boolean): number {
+  return hasAppendTimestamp ? -1 - keptMs : keptMs
+}
+
 /** Reads a record's content, which begins at the reader's position, and leaves the reader after it. */
 function readContent(
   reader: VarintReader,
@@ -71,7 +80,7 @@ function readContent(
   offset: number,
   timestampMs: number,
   storedMs: number,
-  keptMs: number,
+  keptField: number,
   isWholeBatch = false,
 ): RawRecord {
   const { bytes, position: contentFrom } = reader
@@ -89,8 +98,9 @@ function readContent(
     contentTo,
     isTombstone,
     timestampMs,
+    hasAppendTimestamp: keptField < 0,
     storedMs,
-    keptMs,
+    keptMs: keptField < 0 ? -1 - keptField : keptField,
     batchFrom,
   }
 }
@@ -142,12 +152,14 @@ export function rawRecordsOf(
 ): RawRecord[] {
   const reader = new VarintReader(batch.bytes, batch.positionOf(from))
   const records: RawRecord[] = []
+  const keptField = keptFieldOf(0, batch.appendTimestampMs !== undefined)
   for (let offset = from; offset < to; offset += 1) {
     const contentTo = reader.varint() + reader.position
     reader.byte()
-    const timestampMs = batch.baseTimestampMs + reader.varlong()
+    const ownMs = batch.baseTimestampMs + reader.varlong()
+    const timestampMs = batch.appendTimestampMs ?? ownMs
     reader.varint()
-    records.push(readContent(reader, contentTo, offset, timestampMs, storedMs, 0))
+    records.push(readContent(reader, contentTo, offset, timestampMs, storedMs, keptField))
   }
   return records
 }
@@ -161,10 +173,10 @@ export function unpackRecords(packed: Uint8Array): RawRecord[] {
     offset += reader.varlong()
     storedMs += reader.varlong()
     const timestampMs = storedMs + reader.varlong()
-    const keptMs = reader.varlong()
+    const kept = reader.varlong()
     const length = reader.varint()
     const contentTo = reader.position + Math.abs(length)
-    records.push(readContent(reader, contentTo, offset, timestampMs, storedMs, keptMs, length < 0))
+    records.push(readContent(reader, contentTo, offset, timestampMs, storedMs, kept, length < 0))
   }
   return records
 }
@@ -185,7 +197,7 @@ export class RecordPacker {
     let at = writeVarlong(bytes, this.#byteLength, offset - this.#offset)
     at = writeVarlong(bytes, at, storedMs - this.#storedMs)
     at = writeVarlong(bytes, at, timestampMs - storedMs)
-    at = writeVarlong(bytes, at, keptMs)
+    at = writeVarlong(bytes, at, keptFieldOf(keptMs, record.hasAppendTimestamp))
     at = writeVarint(bytes, at, (record.batchFrom < 0 ? 1 : -1) * (contentTo - contentFrom))
     bytes.set(record.bytes.subarray(contentFrom, contentTo), at)
     this.#byteLength = at + contentTo - contentFrom
@@ -257,13 +269,16 @@ function wholeBatchOf({ bytes, batchFrom, contentTo, offset, storedMs }: RawReco
 }
 
 function continues(run: readonly RawRecord[], record: RawRecord): boolean {
-  const { offset, storedMs, timestampMs, batchFrom } = run[0] ?? outOfBounds()
+  const { offset, storedMs, timestampMs, hasAppendTimestamp, batchFrom } = run[0] ?? outOfBounds()
   return (
     batchFrom < 0 &&
     record.batchFrom < 0 &&
     record.offset === offset + run.length &&
     record.storedMs === storedMs &&
-    Number.isSafeInteger(record.timestampMs - timestampMs)
+    record.hasAppendTimestamp === hasAppendTimestamp &&
+    (hasAppendTimestamp
+      ? record.timestampMs === timestampMs
+      : Number.isSafeInteger(record.timestampMs - timestampMs))
   )
 }
 
@@ -304,11 +319,12 @@ function sealed(
   const first = records[0] ?? outOfBounds()
   let maxTimestampMs = first.timestampMs
   for (const { timestampMs } of records) maxTimestampMs = Math.max(maxTimestampMs, timestampMs)
+  const attributes = compressionNumber(compression)
   writeBatchHeader(bytes, {
     baseOffset: first.offset,
     byteLength: bytes.byteLength,
     leaderEpoch: -1,
-    attributes: compressionNumber(compression),
+    attributes: first.hasAppendTimestamp ? appendTimeAttributes(attributes) : attributes,
     lastOffsetDelta: records.length - 1,
     baseTimestampMs: first.timestampMs,
     maxTimestampMs,

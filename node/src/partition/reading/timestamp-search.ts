@@ -3,7 +3,7 @@
 // therefore reads only the first one that can hold a match, and those whose highest timestamp is not known yet.
 
 import { type ErrorCode, QuorateError, readBatchHeader, type WalkedBatch } from '@quorate/protocol'
-import { VarintReader } from '@quorate/protocol/private'
+import { appendTimestampOf, VarintReader } from '@quorate/protocol/private'
 import type { CallResult } from '../../api/request.ts'
 import { outOfBounds } from '../../observe/invariants.ts'
 import { runTask, type Task, waitFor } from '../../scheduling/task.ts'
@@ -208,7 +208,7 @@ class TimestampSearch {
       reader.position = records.positionOf(offset)
       reader.varint()
       reader.byte()
-      const timestampMs = records.baseTimestampMs + reader.varlong()
+      const timestampMs = records.appendTimestampMs ?? records.baseTimestampMs + reader.varlong()
       if (this.#matches(offset, timestampMs)) return { offset, timestampMs }
       highestMs = Math.max(highestMs, timestampMs)
       this.#stepRecords += 1
@@ -234,7 +234,9 @@ class TimestampSearch {
    * match, so that a reader skips nothing. Otherwise it returns the header's highest timestamp.
    */
   #inUndecodable({ payload, baseOffset, nextOffset }: ReadableBatch): TimestampedOffset | number {
-    const { baseTimestampMs, maxTimestampMs } = readBatchHeader(payload)
+    const header = readBatchHeader(payload)
+    const { maxTimestampMs } = header
+    const baseTimestampMs = appendTimestampOf(header) ?? header.baseTimestampMs
     const highestMs = maxTimestampMs < baseTimestampMs ? unknownTimestamp : maxTimestampMs
     if (!this.#matches(nextOffset - 1, highestMs)) return highestMs
     return { offset: Math.max(baseOffset, this.#offset), timestampMs: Math.max(0, baseTimestampMs) }

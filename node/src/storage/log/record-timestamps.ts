@@ -10,7 +10,12 @@ import {
   readBatchHeader,
   sliceChunks,
 } from '@quorate/protocol'
-import { decompress, type StoredCompression, VarintReader } from '@quorate/protocol/private'
+import {
+  appendTimestampOf,
+  decompress,
+  type StoredCompression,
+  VarintReader,
+} from '@quorate/protocol/private'
 import { batchesOf } from './compound-entry.ts'
 import { EntryType, type LogEntry } from './log-entry.ts'
 
@@ -58,7 +63,10 @@ export class TimestampReader {
   }
 
   #highestInBatch(batch: Chunks): number {
-    const { compression, recordCount, baseTimestampMs } = readBatchHeader(batch)
+    const header = readBatchHeader(batch)
+    const appendTimestampMs = appendTimestampOf(header)
+    if (appendTimestampMs !== undefined) return appendTimestampMs
+    const { compression, recordCount, baseTimestampMs } = header
     if (compression === 'none')
       return baseTimestampMs + highestDelta(batch, batchHeaderBytes, recordCount)
     const records = this.#inflate(sliceChunks(batch, batchHeaderBytes), compression)

@@ -141,4 +141,50 @@ export const topicMessages = {
     }),
     response: alteredConfigs,
   },
+  AlterPartitionReassignments: {
+    key: 45,
+    versions: { min: 0, max: 0, flexible: 0 },
+    request: struct({
+      timeoutMs: int32.or(60_000),
+      topics: structs({
+        name: string,
+        partitions: structs({ partitionIndex: int32, replicas: array(int32).orNull() }),
+      }),
+    }),
+    response: struct({
+      throttleTimeMs: int32.or(0),
+      errorCode: int16,
+      errorMessage: string.orNull(),
+      responses: structs({
+        name: string,
+        partitions: structs({
+          partitionIndex: int32,
+          errorCode: int16,
+          errorMessage: string.orNull(),
+        }),
+      }),
+    }),
+  },
+  ListPartitionReassignments: {
+    key: 46,
+    versions: { min: 0, max: 0, flexible: 0 },
+    request: struct({
+      timeoutMs: int32.or(60_000),
+      topics: structs({ name: string, partitionIndexes: array(int32) }).orNull(),
+    }),
+    response: struct({
+      throttleTimeMs: int32.or(0),
+      errorCode: int16,
+      errorMessage: string.orNull(),
+      topics: structs({
+        name: string,
+        partitions: structs({
+          partitionIndex: int32,
+          replicas: array(int32),
+          addingReplicas: array(int32),
+          removingReplicas: array(int32),
+        }),
+      }),
+    }),
+  },
 }
