@@ -1,8 +1,10 @@
 // Topics with `LogAppendTime`, as Kafka clients and the client library see them.
 import { topic } from '@quorate/client'
 import { chunksOf, encodeBatch, splitBatches } from '@quorate/protocol'
-import { appendTimestampOf } from '@quorate/protocol/private'
+import { appendTimestampOf, withAppendTime } from '@quorate/protocol/private'
 import { expect, test } from 'vitest'
+import { ConnectedCaller } from '../../src/api/caller.ts'
+import { readableFetchReply } from '../../src/doors/nats/older-clients.ts'
 import { withAttributes } from './batches.ts'
 import { consumed, jobs, onBothSides, produce, streamed } from './both-sides.ts'
 import { expectedAt, TimestampRig, timestampedBatch } from './timestamp-rig.ts'
@@ -118,6 +120,16 @@ test('native streams and groups see the append time of records from every kind o
     expect(times[0]).toBeGreaterThan(1e12)
     expect((await consumed(scene)).map((message) => message.timestamp.getTime())).toEqual(times)
   }))
+
+test('a released client, which cannot read such a batch, is told to upgrade', () => {
+  const batches = withAppendTime(chunksOf(timestampedBatch({ timestamps: [1] })), 5)
+  const caller = Object.assign(new ConnectedCaller('nats', 1), { clientLevel: 7 })
+  const reply = readableFetchReply({ highWatermark: 1, logStartOffset: 0, batches }, caller)
+  expect(reply).toMatchObject({
+    error: 'QUORATE_UNSUPPORTED',
+    detail: expect.stringContaining('LogAppendTime; upgrade'),
+  })
+})
 
 test('a tick keeps its scheduled time, which identifies it', () =>
   onBothSides(1, async (scene) => {

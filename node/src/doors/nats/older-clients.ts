@@ -1,6 +1,7 @@
 // Keeps batches away from clients that cannot read them. The batch of a Kafka producer may exceed `max_payload`, or be
-// compressed with snappy or lz4, which needs feature level 7. A large batch needs level 8. A client that has not announced
-// that level in CONNECT gets an error in the batch's place, so that it neither loses its connection nor skips records.
+// compressed with snappy or lz4, which needs feature level 7. A large batch, or one with `LogAppendTime`, needs
+// level 8. A client that has not announced that level in CONNECT gets an error in the batch's place, so that it neither
+// loses its connection nor skips records.
 
 import {
   type BatchHeader,
@@ -13,6 +14,7 @@ import {
   splitBatches,
 } from '@quorate/protocol'
 import {
+  appendTimestampOf,
   isLz77Format,
   kafkaLevel,
   maxFrameBytes,
@@ -47,6 +49,7 @@ function whyUnreadable(header: BatchHeader, clientLevel: number): string | undef
   const { compression, byteLength } = header
   const knowsKafka = clientLevel >= kafkaLevel
   if (!knowsKafka && isLz77Format(compression)) return `is compressed with ${compression}`
+  if (appendTimestampOf(header) !== undefined) return 'has the timestamp type LogAppendTime'
   const bytesMax = knowsKafka ? maxStoredBatchBytes : nativeBatchBytesMax(header)
   return byteLength > bytesMax ? `has ${byteLength} bytes` : undefined
 }
