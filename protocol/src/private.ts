@@ -23,11 +23,13 @@ export {
 export type {
   ChangesReply,
   ClusterChange,
+  ConnectionSummary,
   PartitionSummary,
   RatesReply,
   ReplicaSummary,
   TopicUsage,
 } from './bodies/activity-bodies.ts'
+export { connectionSummary } from './bodies/activity-bodies.ts'
 export { requestLimits } from './bodies/body-fields.ts'
 export { fillingLimit } from './bodies/cluster-bodies.ts'
 export { deadLetter } from './bodies/dead-letter-bodies.ts'

@@ -178,5 +178,6 @@ export const views: Readonly<Record<string, string>> = {
   delayed: '#/delayed',
   schedules: '#/schedules',
   transactions: '#/transactions',
+  connections: '#/connections',
   users: '#/users',
 }

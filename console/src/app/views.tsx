@@ -2,6 +2,7 @@
 import type { VNode } from 'preact'
 import type { Session } from '../api/session.ts'
 import { ClusterPage } from '../pages/cluster/cluster.tsx'
+import { ConnectionsPage } from '../pages/cluster/connections.tsx'
 import { PlaygroundPage } from '../pages/cluster/playground.tsx'
 import { GroupPage } from '../pages/groups/group.tsx'
 import { DeadLettersPage, GroupsPage } from '../pages/groups/list.tsx'
@@ -75,6 +76,13 @@ export const sections: readonly Section[] = [
     label: 'Transactions',
     icon: 'transactions',
     view: () => <TransactionsPage />,
+  },
+  {
+    name: 'connections',
+    label: 'Connections',
+    icon: 'connections',
+    isShown: ({ seesCluster }) => seesCluster,
+    view: () => <ConnectionsPage />,
   },
   {
     name: 'users',

@@ -7,6 +7,7 @@ const circle = 'M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18z'
 const paths = {
   overview: 'M3 12h4l3-7 4 14 3-7h4',
   cluster: 'M4 4h16v6H4zM4 14h16v6H4zM8 7h.01M8 17h.01',
+  connections: 'M9 3v5M15 3v5M6 8h12v3a6 6 0 0 1-12 0zM12 17v4',
   topics: 'm12 3 9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5',
   groups: 'M3 12h6M9 12c4 0 3-7 7-7h5M9 12h12M9 12c4 0 3 7 7 7h5',
   inbox: 'M3 13l3-8h12l3 8v6H3zM3 13h5l1 3h6l1-3h5',

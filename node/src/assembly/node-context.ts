@@ -3,6 +3,7 @@
 
 import type { ActorRef } from '@quorate/actors'
 import type { Peers } from '../api/peers.ts'
+import { natsConnections } from '../doors/nats/monitoring.ts'
 import { ledShards } from '../duties/led-shards.ts'
 import type { NodeParts } from '../duties/node-parts.ts'
 import type { ClusterView, MetadataLog, NodeContext } from '../handlers/common/context.ts'
@@ -38,6 +39,10 @@ export function createContext(parts: NodeParts, peers: Peers): NodeContext {
     reports,
     access: parts.access,
     metadata: () => parts.machine,
+    connections: () => [
+      ...natsConnections(parts.open.door().monitored(host.wallMs())),
+      ...(parts.open.kafkaDoor()?.openConnections() ?? []),
+    ],
     metadataLog: metadataLogOf(metadataActor, `${nodeId}/${environment.session}`, journal),
     peers,
     replicas: {

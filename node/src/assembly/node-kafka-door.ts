@@ -16,6 +16,7 @@ type DoorParts = Pick<
 /** Returns the door, which does not listen yet, or undefined if the node has no Kafka address. */
 export function createKafkaDoor(
   parts: DoorParts,
+  nextConnectionId: () => number,
   dispatch: DispatchWithHandler,
 ): KafkaDoor | undefined {
   const { options, environment, open, guard, logins, shares } = parts
@@ -28,6 +29,7 @@ export function createKafkaDoor(
         monotonicMs: () => host.monotonicMs(),
         after: (delayMs, run) => open.context().host.after(delayMs, run),
       },
+      nextConnectionId,
       openSession: kafkaSessions(dispatch, adapters),
       guard,
       logins,

@@ -71,6 +71,9 @@ export class BrokerNode {
   #dispatch!: DispatchWithHandler
   #metadataActor!: ActorRef<MetadataMessage>
   #supervisor: ActorRef<SupervisorMessage> | undefined
+  /** The number of the latest NATS or Kafka connection. /connz lists both kinds, so they share the numbering. */
+  #connectionId = 0
+  readonly #nextConnectionId = (): number => ++this.#connectionId
   #address = ''
   #stopping = false
   #deserted = false
@@ -88,7 +91,7 @@ export class BrokerNode {
       deserted: () => this.#deserted,
     })
     this.metrics = this.#parts.metrics
-    this.#kafkaDoor = createKafkaDoor(this.#parts, (call, handler) => {
+    this.#kafkaDoor = createKafkaDoor(this.#parts, this.#nextConnectionId, (call, handler) => {
       // Like standard NATS clients, Kafka clients are served until a stopping node disconnects them.
       admit(this.#parts, { verb: call.verb, hasShortTimeout: true })
       this.#dispatch(call, handler)
@@ -160,7 +163,7 @@ export class BrokerNode {
     const door = () => this.#door.monitored(this.#parts.environment.host.wallMs())
     return {
       varz: () => generalPage(door()),
-      connz: (query) => connectionsPage(door(), query),
+      connz: (query) => connectionsPage(door(), query, this.#kafkaDoor?.openConnections()),
     }
   }
 
@@ -282,6 +285,7 @@ export class BrokerNode {
         cluster: plan.clusterId,
         otherNodes: () => parts.otherAddresses(),
         nonce: () => environment.nonce(),
+        nextConnectionId: this.#nextConnectionId,
         router: parts.router,
         guard: parts.guard,
         logins: parts.logins,

@@ -6,6 +6,7 @@ import { explainModule } from './access/explain.ts'
 import { secretModule } from './access/secret.ts'
 import { usersModule } from './access/users.ts'
 import { changesModule } from './activity/changes.ts'
+import { connectionsModule } from './activity/connections.ts'
 import { partitionsModule } from './activity/partitions.ts'
 import { ratesModule } from './activity/rates.ts'
 import { usageModule } from './activity/usage.ts'
@@ -83,6 +84,7 @@ const modules = [
   partitionsModule,
   usageModule,
   changesModule,
+  connectionsModule,
   receiveModule,
   browseModule,
   cancelModule,

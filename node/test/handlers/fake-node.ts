@@ -73,6 +73,7 @@ export class FakeNode implements NodeContext {
     topicBytes: () => new Map<number, number>(),
     dataDirectory: () => ({ path: 'data', totalBytes: undefined, freeBytes: undefined }),
   }
+  connections = () => []
   attempts = this.#shared.attempts
   senders = this.#shared.senders
   history = this.#shared.history

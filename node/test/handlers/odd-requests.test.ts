@@ -21,6 +21,7 @@ type WithoutBody = { [Each in Verb]: [RequestOf<Each>] extends [undefined] ? Eac
 type Unchecked =
   | WithoutBody
   | `kafka-${string}`
+  | 'http-connections'
   | 'produce'
   | 'send'
   | 'write'

@@ -36,6 +36,7 @@ export class DoorRig {
   readonly door: KafkaDoor
   readonly started: StartedRequest[] = []
   unavailable: string | undefined
+  #connections = 0
 
   constructor(mode: GuardedOptions['mode'] = 'open', limits: Partial<KafkaDoorLimits> = {}) {
     this.access = new GuardedDoor({ mode })
@@ -57,6 +58,7 @@ export class DoorRig {
         ...{ guard, logins, shares, log, certificate },
         host: this.access.memory.simulation.host('kafka'),
         taskHost: context,
+        nextConnectionId: () => ++this.#connections,
         whyUnavailable: () => this.unavailable,
         openSession: kafkaSessions(() => {}, {
           ...adapters,

@@ -4,6 +4,7 @@
 import {
   anyOf,
   count,
+  flag,
   list,
   number,
   object,
@@ -91,6 +92,52 @@ export interface TopicUsage extends Shape<typeof topicFields> {}
 const usageFields = { topics: list(object<TopicUsage>(topicFields, 'TopicUsage')), next }
 export interface UsageReply extends Shape<typeof usageFields> {}
 export const usageReply = object<UsageReply>(usageFields, 'UsageReply')
+
+const protocol = oneOf('nats', 'kafka')
+const connectionsRequestFields = {
+  /** Lists only the connections of this protocol. */
+  protocol: optional(protocol),
+  after,
+}
+export interface ConnectionsRequest extends Shape<typeof connectionsRequestFields> {}
+export const connectionsRequest = request<ConnectionsRequest>(
+  connectionsRequestFields,
+  'ConnectionsRequest',
+)
+
+const connectionFields = {
+  node: text,
+  /** The number of the connection in that node's `/connz`. */
+  cid: count,
+  protocol,
+  /** The client's address, as `host:port`. */
+  address: text,
+  /** The user who has logged in. It is absent if nobody has. */
+  user: optional(text),
+  /** The name of a NATS connection, or the `client.id` of a Kafka client. A long one is truncated. */
+  name: optional(text),
+  /** The client's language or library. Like `name` and `version`, it is absent unless the client has sent it. */
+  software: optional(text),
+  version: optional(text),
+  tls: flag,
+  /** The time since the client has connected. */
+  ageMs: count,
+  /** The time since the client last sent something. */
+  idleMs: count,
+}
+/** Describes the connection of a NATS or Kafka client. */
+export interface ConnectionSummary extends Shape<typeof connectionFields> {}
+export const connectionSummary = object<ConnectionSummary>(connectionFields, 'ConnectionSummary')
+
+const connectionsFields = {
+  /** The connections, sorted by node and `cid`. */
+  connections: list(connectionSummary),
+  /** The nodes that did not answer. Those whose connections belong on earlier pages are not asked. */
+  missing: texts,
+  next,
+}
+export interface ConnectionsReply extends Shape<typeof connectionsFields> {}
+export const connectionsReply = object<ConnectionsReply>(connectionsFields, 'ConnectionsReply')
 
 const ratesRequestFields = {
   /** Returns the rates of this topic instead of those of the whole cluster. */

@@ -1,9 +1,11 @@
 // The rows of the table of operations (operations.ts) that only the HTTP door serves. They have no NATS subject.
 
+import { connectionsReply, connectionsRequest } from '../bodies/activity-bodies.ts'
 import { newProducer } from '../bodies/send-bodies.ts'
 import { nothing } from './changes.ts'
+import { sizeLevel } from './feature-levels.ts'
 import { empty, operation } from './operation.ts'
-import { onTopic } from './rights.ts'
+import { monitor, onTopic } from './rights.ts'
 
 export const httpOperations = {
   'http-producer': operation({
@@ -16,5 +18,16 @@ export const httpOperations = {
     changes: nothing,
     retry: 'safe',
     servedBy: 'any',
+  }),
+  'http-connections': operation({
+    meaning: 'Lists the connections of NATS and Kafka clients, with their users.',
+    request: connectionsRequest,
+    reply: connectionsReply,
+    needs: monitor,
+    changes: nothing,
+    level: sizeLevel,
+    retry: 'safe',
+    servedBy: 'all',
+    withoutQuorum: true,
   }),
 }

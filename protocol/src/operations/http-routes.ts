@@ -119,6 +119,7 @@ export const httpRoutes = {
   streamRates: { method: 'GET', path: '/rates/stream', verb: 'rates', stream: true },
   describeCluster: { method: 'GET', path: '/cluster', verb: 'status' },
   listPartitions: { method: 'GET', path: '/cluster/partitions', verb: 'partitions' },
+  listConnections: { method: 'GET', path: '/cluster/connections', verb: 'http-connections' },
   readChanges: { method: 'GET', path: '/cluster/changes', verb: 'changes' },
   streamChanges: { method: 'GET', path: '/cluster/changes/stream', verb: 'changes', stream: true },
   canStopNode: { method: 'GET', path: '/cluster/nodes/{node}/can-stop', verb: 'can-stop' },

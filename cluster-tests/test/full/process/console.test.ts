@@ -19,6 +19,7 @@ import {
 } from '../../../src/console/haystacks.ts'
 import { orderCounts, orderOf, orders, Shop, views } from '../../../src/console/shop.ts'
 import { drainGroup, numbered, writeTopic } from '../../support/kafka/kcat.ts'
+import { WireConnection } from '../../support/kafka/wire-connection.ts'
 import { needs } from '../../support/needs.ts'
 
 const axeSource = readFileSync(
@@ -565,6 +566,23 @@ describe('the console', needs('chromium'), () => {
       )
     },
   )
+
+  test('a user sees which Kafka and NATS clients are connected', async () => {
+    const [host, port] = dev.file.nodes[1]!.kafka!.split(':')
+    const connection = await WireConnection.open({ host: host!, port: Number(port) })
+    const software = { clientSoftwareName: '<b>library', clientSoftwareVersion: '1.2' }
+    await connection.request('ApiVersions', software)
+    await open('#/connections')
+    await shows('NATS', rows('Connections'))
+    await button('Kafka').click()
+    await until(
+      'only one connection is left',
+      async () => (await rows('Connections').count()) === 1,
+    )
+    expect(await rows('Connections').innerText()).toMatch(
+      /^n2\s+Kafka\s.*\stest\s+<b>library 1\.2\s/s,
+    )
+  })
 
   test('a user finds one dead letter among 10,000 by its key, and drops only that one', async () => {
     await failInvoices(shop.client)

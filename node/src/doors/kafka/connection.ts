@@ -3,6 +3,7 @@
 
 import type { Chunks } from '@quorate/protocol'
 import { ConnectedCaller } from '../../api/caller.ts'
+import type { ConnectionTraffic, OpenConnection } from '../../api/open-connection.ts'
 import { type LinkHandlers, type NetworkLink, tlsHandshakeByte } from '../../mesh/network.ts'
 import { sourceOf } from '../../scheduling/fair-queue.ts'
 import { runTask } from '../../scheduling/task.ts'
@@ -25,6 +26,8 @@ type State = 'silent' | 'upgrading' | 'open' | 'hung-up' | 'closing' | 'flushing
 
 /** A connection that closes this soon without sending anything is taken for a health check, and is not logged. */
 const healthCheckMs = 1000
+/** A client id can have 32 KiB, and /connz lists a thousand connections at once. */
+const shownClientIdLengthMax = 300
 const silentText = 'the client sent nothing; a NATS client should connect to the port of --listen'
 
 export class KafkaConnection implements LinkHandlers {
@@ -38,8 +41,12 @@ export class KafkaConnection implements LinkHandlers {
   readonly #mustLogIn: boolean
   readonly #acceptedMs: number
   readonly #displace = (): void => this.drop({ reason: 'login-crowded' })
+  readonly #traffic: ConnectionTraffic = { messagesIn: 0, messagesOut: 0, bytesIn: 0, bytesOut: 0 }
   #state: State = 'silent'
   #upgrade: TlsUpgrade | undefined
+  #tlsVersion: string | undefined
+  /** The time at which the latest request started, or at which the link was accepted if none has. */
+  #heardMs: number
   /** The time at which the latest request ended, or at which the link was accepted if no request has ended yet. */
   #activeMs: number
   #closeByMs = Infinity
@@ -58,6 +65,7 @@ export class KafkaConnection implements LinkHandlers {
     this.#mustLogIn = context.guard.isLocked
     this.#acceptedMs = context.host.monotonicMs()
     this.#activeMs = this.#acceptedMs
+    this.#heardMs = this.#acceptedMs
     this.#caller = new ConnectedCaller('kafka', id, link.peer)
     this.#requests = new KafkaRequests(context, this.#caller)
     this.#pipeline = new KafkaPipeline(context, {
@@ -85,6 +93,28 @@ export class KafkaConnection implements LinkHandlers {
 
   get #lacksLogin(): boolean {
     return this.#mustLogIn && !this.#requests.login.isAdmitted
+  }
+
+  /** Describes the connection for monitoring. Returns undefined if it is closing, or still lacks a required login. */
+  describe(): OpenConnection | undefined {
+    if (this.#state !== 'open' || this.#lacksLogin) return undefined
+    const { clientId, software } = this.#requests
+    return {
+      cid: this.#caller.connection,
+      protocol: 'kafka',
+      from: this.#link.peer,
+      user: this.#caller.login?.user,
+      name: clientId.slice(0, shownClientIdLengthMax),
+      software: software.name,
+      version: software.version,
+      tlsVersion: this.#tlsVersion,
+      acceptedMs: this.#acceptedMs,
+      heardMs: this.#heardMs,
+      backlogBytes: this.#unsentBytes,
+      traffic: this.#traffic,
+      subscriptionCount: 0,
+      subjects: () => [],
+    }
   }
 
   data(chunk: Uint8Array): void {
@@ -193,7 +223,8 @@ export class KafkaConnection implements LinkHandlers {
     if (firstByte === tlsHandshakeByte && this.#link.startTls && certificate() !== undefined) {
       this.#state = 'upgrading'
       this.#upgrade = new TlsUpgrade(this.#context, this.#link, {
-        secured: () => {
+        secured: ({ version }) => {
+          this.#tlsVersion = version
           this.#upgrade?.cancel()
           if (this.#state === 'upgrading') this.#state = 'open'
         },
@@ -253,6 +284,9 @@ export class KafkaConnection implements LinkHandlers {
       done({})
       return
     }
+    this.#heardMs = host.monotonicMs()
+    this.#traffic.messagesIn += 1
+    this.#traffic.bytesIn += frame.byteLength
     const failed = (error: unknown): void => {
       this.#fail(error)
       done({})
@@ -270,6 +304,8 @@ export class KafkaConnection implements LinkHandlers {
   #send(frame: Chunks): void {
     const { limits, unsentBytes } = this.#context
     if (this.#caller.closed) return
+    this.#traffic.messagesOut += 1
+    this.#traffic.bytesOut += frame.byteLength
     if (unsentBytes >= limits.responseBytesMax && frame.byteLength > limits.backlogBytesMax)
       this.drop({ reason: 'responses-full' })
     else this.#link.write(frame)

@@ -19,6 +19,8 @@ export interface KafkaDoorServices {
   readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'nextTurn'>
   /** The clock and timers that the code serving a Kafka request uses for its waits and deadlines. */
   readonly taskHost: TaskHost
+  /** Returns the number of a new connection, which is higher than all earlier ones. */
+  nextConnectionId(): number
   /** Returns the function that serves the requests of a new connection. */
   readonly openSession: () => ServeKafkaApi
   readonly guard: Guard

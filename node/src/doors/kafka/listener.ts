@@ -3,6 +3,7 @@
 // directly. All connections share the context that is built here.
 
 import type { QuorateError } from '@quorate/protocol'
+import type { OpenConnection } from '../../api/open-connection.ts'
 import {
   type LinkHandlers,
   type Listener,
@@ -42,7 +43,6 @@ export class KafkaDoor {
    */
   readonly #logs = new Map<CloseCause['reason'], ReturnType<typeof rationedLog>>()
   #listener: Listener | undefined
-  #accepted = 0
   #isSweepDue = false
 
   constructor(services: KafkaDoorServices, options: KafkaDoorOptions) {
@@ -88,10 +88,14 @@ export class KafkaDoor {
     return [...this.#connections].filter(({ isAnonymous }) => isAnonymous).length
   }
 
+  openConnections(): OpenConnection[] {
+    return [...this.#connections].flatMap((connection) => connection.describe() ?? [])
+  }
+
   readonly accept = (link: NetworkLink): LinkHandlers => {
-    this.#accepted += 1
+    const id = this.context.nextConnectionId()
     const gone = (): void => void this.#connections.delete(connection)
-    const connection = new KafkaConnection(this.context, link, this.#accepted, gone)
+    const connection = new KafkaConnection(this.context, link, id, gone)
     this.#connections.add(connection)
     if (this.context.isOverfull()) connection.drop({ reason: 'connections-full' })
     else connection.review()

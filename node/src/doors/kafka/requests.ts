@@ -27,11 +27,15 @@ export interface FrameReply {
 }
 
 const requestStartBytes = 8
+/** A longer name or version of a client's software is not kept, because each can have 32 KiB. */
+const softwareLengthMax = 100
 
 export class KafkaRequests {
   readonly login: SaslLogin
-  /** The client id of the latest request, for the log. */
+  /** The client id of the latest request, for the log and for monitoring. */
   clientId = ''
+  /** The client's library, as ApiVersions has named it. Older clients name none. */
+  software = { name: '', version: '' }
   readonly #context: KafkaDoorContext
   readonly #caller: ConnectedCaller
   readonly #serveApi: ServeKafkaApi
@@ -92,7 +96,7 @@ export class KafkaRequests {
   *#answer(api: ApiName, start: RequestStart, frame: Chunks): Task<FrameReply> {
     switch (api) {
       case 'ApiVersions':
-        this.#read(api, start, frame)
+        this.#noteSoftware(this.#read(api, start, frame))
         return yield* this.#reply(api, start, servedVersions)
       case 'SaslHandshake': {
         const { mechanism } = this.#read(api, start, frame)
@@ -112,6 +116,12 @@ export class KafkaRequests {
           yield* this.#adapt(api, start, this.#read(api, start, frame)),
         )
     }
+  }
+
+  #noteSoftware(request: KafkaRequest<'ApiVersions'>): void {
+    const { clientSoftwareName: name, clientSoftwareVersion: version } = request
+    if (name !== '' && Math.max(name.length, version.length) <= softwareLengthMax)
+      this.software = { name, version }
   }
 
   /** Answers as a Kafka broker does on which the feature is off. Closing the connection then logs the reason. */

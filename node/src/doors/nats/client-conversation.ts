@@ -14,6 +14,7 @@ import {
 } from '@quorate/protocol'
 import { maxFrameBytes } from '@quorate/protocol/private'
 import { ConnectedCaller } from '../../api/caller.ts'
+import type { ConnectionTraffic } from '../../api/open-connection.ts'
 import {
   type CoreMessage,
   noResponders,
@@ -32,14 +33,6 @@ import { inboxPrefix, SubjectRights } from './subject-rights.ts'
 import { userInfo, userInfoSubject } from './user-info.ts'
 import { errorReply, jsonReply, replyMessage, type WireReply } from './wire.ts'
 import { WriteDeadline } from './write-deadline.ts'
-
-/** Counts the messages from and to one client. */
-export interface ClientTraffic {
-  messagesIn: number
-  bytesIn: number
-  messagesOut: number
-  bytesOut: number
-}
 
 /** The callbacks through which a conversation controls its connection. */
 export interface ConversationEvents {
@@ -77,7 +70,7 @@ export class ClientConversation {
   readonly #writeQueued = (id: string, message: CoreMessage): void => this.#write(id, message)
   readonly #deadline: WriteDeadline
   readonly largeRequest: LargeRequest
-  readonly traffic: ClientTraffic = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0 }
+  readonly traffic: ConnectionTraffic = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0 }
   #options: NatsConnectOptions = defaultConnectOptions
   #publisher: Publisher
   #open = true

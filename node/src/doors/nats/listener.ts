@@ -48,6 +48,8 @@ export interface NatsDoorOptions {
   readonly otherNodes?: () => readonly string[]
   /** Returns a random nonce for each connection. A peer includes it in its proof that it knows the cluster secret. */
   readonly nonce: () => string
+  /** Returns the number of a new connection. By default, the door counts its own connections from 1. */
+  readonly nextConnectionId?: () => number
   readonly router: CoreRouter
   readonly api: WireHandler
   /** Authenticates peers. Without it, all peers are refused. */
@@ -102,7 +104,6 @@ export class NatsDoor {
   #listener: Listener | undefined
   readonly #startedMs: number
   #closed = false
-  #nextClientId = 1
 
   constructor(options: NatsDoorOptions) {
     this.#options = options
@@ -206,8 +207,7 @@ export class NatsDoor {
   readonly accept = (link: NetworkLink): LinkHandlers => {
     const { counts, limits, strangers, strangerLog } = this.#context
     counts.accepted += 1
-    const clientId = this.#nextClientId
-    this.#nextClientId += 1
+    const clientId = this.#options.nextConnectionId?.() ?? counts.accepted
     const nonce = this.#options.nonce()
     const connection = new NatsConnection(this.#context, link, clientId, nonce, this.#forget)
     this.#connections.add(connection)

@@ -1,6 +1,7 @@
-// Builds the pages that standard NATS tools request: /varz describes the node, and /connz its clients. They contain the
-// nats-server fields that apply to quorate.
+// Builds the pages that standard NATS tools request: /varz describes the node, and /connz its NATS and Kafka
+// clients. They contain the nats-server fields that apply to quorate.
 import { QuorateError } from '@quorate/protocol'
+import type { OpenConnection } from '../../api/open-connection.ts'
 import type { ClientConversation } from './client-conversation.ts'
 import { type ConnectionFacts, hostOf } from './connection.ts'
 import type { DoorContext } from './door-context.ts'
@@ -56,14 +57,50 @@ export function generalPage(door: MonitoredDoor): object {
   }
 }
 
-/** Builds /connz. Throws QUORATE_INVALID_ARGUMENT if a query parameter is invalid. */
-export function connectionsPage(door: MonitoredDoor, query: URLSearchParams): object {
+export function natsConnections({ context, clients }: MonitoredDoor): OpenConnection[] {
+  return clients.map(({ facts, conversation }) => {
+    const { caller, options, traffic, subscriptionCount } = conversation
+    const { clientId: cid, from, acceptedMs, heardMs, backlogBytes } = facts
+    // Whoever knows the token of an inbox can subscribe to it, so a locked node hides the tokens.
+    const shown = (pattern: string): string =>
+      context.guard.enforcesRights(caller)
+        ? pattern.replace(/^_INBOX\.[^.]{2,}/, '_INBOX.***')
+        : pattern
+    return {
+      cid,
+      protocol: 'nats',
+      from,
+      user: caller.login?.user,
+      name: options.name,
+      software: options.lang,
+      version: options.version,
+      tlsVersion: facts.tls?.version,
+      acceptedMs,
+      heardMs,
+      backlogBytes,
+      traffic,
+      subscriptionCount,
+      subjects: () => [...conversation.subscriptions].map(({ pattern }) => shown(pattern)),
+    }
+  })
+}
+
+/**
+ * Builds /connz from the door's clients and from `others`, which are connected to other doors. Throws
+ * QUORATE_INVALID_ARGUMENT if a query parameter is invalid.
+ */
+export function connectionsPage(
+  door: MonitoredDoor,
+  query: URLSearchParams,
+  others: readonly OpenConnection[] = [],
+): object {
   const limit = numberIn(query, 'limit') || connectionsMax
   const offset = numberIn(query, 'offset')
   const wanted = numberIn(query, 'cid')
   const value = sortOf(query.get('sort') || 'cid')
   const withSubjects = !['', '0', 'false'].includes(query.get('subs') ?? '')
-  const found = door.clients.filter(({ facts }) => wanted === 0 || facts.clientId === wanted)
+  const all = [...natsConnections(door), ...others]
+  const found = all.filter(({ cid }) => wanted === 0 || cid === wanted)
   const sorted = found.toSorted((one, other) => value(one) - value(other))
   const shown = sorted.slice(offset, offset + limit)
   return {
@@ -77,35 +114,28 @@ export function connectionsPage(door: MonitoredDoor, query: URLSearchParams): ob
   }
 }
 
-function describe(door: MonitoredDoor, client: MonitoredClient, withSubjects: boolean): object {
-  const { facts, conversation } = client
-  const { acceptedMs, heardMs, from } = facts
-  const { traffic, options } = conversation
-  // Whoever knows the token of an inbox can subscribe to it, so a locked node hides the tokens.
-  const isLocked = door.context.guard.enforcesRights(conversation.caller)
-  const subjects = [...conversation.subscriptions].map(({ pattern }) =>
-    isLocked ? pattern.replace(/^_INBOX\.[^.]{2,}/, '_INBOX.***') : pattern,
-  )
+function describe(door: MonitoredDoor, client: OpenConnection, withSubjects: boolean): object {
+  const { acceptedMs, heardMs, from, traffic } = client
   return {
-    cid: facts.clientId,
+    cid: client.cid,
     kind: 'Client',
-    type: 'nats',
+    type: client.protocol,
     ip: hostOf(from),
     port: Number(from.slice(from.lastIndexOf(':') + 1)),
     start: timeOf(door, acceptedMs),
     last_activity: timeOf(door, heardMs),
     uptime: durationText(door.nowMs - acceptedMs),
     idle: durationText(door.nowMs - heardMs),
-    pending_bytes: facts.backlogBytes,
+    pending_bytes: client.backlogBytes,
     in_msgs: traffic.messagesIn,
     out_msgs: traffic.messagesOut,
     in_bytes: traffic.bytesIn,
     out_bytes: traffic.bytesOut,
-    subscriptions: conversation.subscriptionCount,
-    ...{ name: options.name, lang: options.lang, version: options.version },
-    tls_version: facts.tls?.version.replace('TLSv', ''),
-    authorized_user: conversation.caller.login?.user,
-    ...(withSubjects ? { subscriptions_list: subjects } : {}),
+    subscriptions: client.subscriptionCount,
+    ...{ name: client.name, lang: client.software, version: client.version },
+    tls_version: client.tlsVersion?.replace('TLSv', ''),
+    authorized_user: client.user,
+    ...(withSubjects ? { subscriptions_list: client.subjects() } : {}),
   }
 }
 
@@ -113,21 +143,21 @@ function describe(door: MonitoredDoor, client: MonitoredClient, withSubjects: bo
  * The sort keys, named as in nats-server. This file always sorts in ascending order, so keys that nats-server sorts in
  * descending order are negated.
  */
-const sorts: Readonly<Record<string, (client: MonitoredClient) => number>> = {
-  cid: ({ facts }) => facts.clientId,
-  start: ({ facts }) => facts.acceptedMs,
-  uptime: ({ facts }) => -facts.acceptedMs,
-  last: ({ facts }) => -facts.heardMs,
-  idle: ({ facts }) => facts.heardMs,
-  subs: ({ conversation }) => -conversation.subscriptionCount,
-  pending: ({ facts }) => -facts.backlogBytes,
-  msgs_to: ({ conversation }) => -conversation.traffic.messagesOut,
-  msgs_from: ({ conversation }) => -conversation.traffic.messagesIn,
-  bytes_to: ({ conversation }) => -conversation.traffic.bytesOut,
-  bytes_from: ({ conversation }) => -conversation.traffic.bytesIn,
+const sorts: Readonly<Record<string, (client: OpenConnection) => number>> = {
+  cid: ({ cid }) => cid,
+  start: ({ acceptedMs }) => acceptedMs,
+  uptime: ({ acceptedMs }) => -acceptedMs,
+  last: ({ heardMs }) => -heardMs,
+  idle: ({ heardMs }) => heardMs,
+  subs: ({ subscriptionCount }) => -subscriptionCount,
+  pending: ({ backlogBytes }) => -backlogBytes,
+  msgs_to: ({ traffic }) => -traffic.messagesOut,
+  msgs_from: ({ traffic }) => -traffic.messagesIn,
+  bytes_to: ({ traffic }) => -traffic.bytesOut,
+  bytes_from: ({ traffic }) => -traffic.bytesIn,
 }
 
-function sortOf(name: string): (client: MonitoredClient) => number {
+function sortOf(name: string): (client: OpenConnection) => number {
   const sort = Object.hasOwn(sorts, name) ? sorts[name] : undefined
   if (sort !== undefined) return sort
   const detail = `sort must be one of ${Object.keys(sorts).join(', ')}, not ${JSON.stringify(name.slice(0, 100))}`

@@ -7,6 +7,7 @@ import type { NodeState, QuorateError, Verb } from '@quorate/protocol'
 import type { ReplyOf } from '@quorate/protocol/private'
 import type { Guard } from '../../access/guard.ts'
 import type { SecretRotation } from '../../access/rotation.ts'
+import type { OpenConnection } from '../../api/open-connection.ts'
 import type { PeerMethod, Peers } from '../../api/peers.ts'
 import type { ApiCall, ApiRequest, Respond } from '../../api/request.ts'
 import type { ClusterLevel } from '../../limits/level.ts'
@@ -59,6 +60,8 @@ export interface NodeContext {
   readonly access: { report(): AccessReport }
   /** Returns this node's copy of the cluster metadata, which may lag behind the metadata leader. */
   metadata(): MetadataMachine
+  /** Returns the connections of the NATS and Kafka clients that this node serves. */
+  connections(): readonly OpenConnection[]
   readonly metadataLog: MetadataLog
   readonly peers: Peers
   readonly replicas: LocalReplicas
