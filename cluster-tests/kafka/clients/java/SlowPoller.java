@@ -5,6 +5,7 @@ import java.io.FileReader;
 import java.time.Duration;
 import java.util.List;
 import java.util.Properties;
+import java.util.TreeSet;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.DescribeClusterOptions;
 import org.apache.kafka.clients.admin.DescribeTopicsOptions;
@@ -19,9 +20,9 @@ public class SlowPoller {
     settings.put("bootstrap.servers", args[0]);
     try (var admin = Admin.create(settings)) {
       var cluster = admin.describeCluster(new DescribeClusterOptions().includeAuthorizedOperations(true));
-      System.out.println("brokers " + cluster.nodes().get().size() + " " + cluster.authorizedOperations().get());
+      System.out.println("brokers " + cluster.nodes().get().size() + " " + new TreeSet<>(cluster.authorizedOperations().get()));
       var topics = admin.describeTopics(List.of(args[1]), new DescribeTopicsOptions().includeAuthorizedOperations(true));
-      System.out.println("topic " + topics.allTopicNames().get().get(args[1]).authorizedOperations());
+      System.out.println("topic " + new TreeSet<>(topics.allTopicNames().get().get(args[1]).authorizedOperations()));
     }
     try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
       consumer.assign(List.of(new TopicPartition(args[1], 0)));

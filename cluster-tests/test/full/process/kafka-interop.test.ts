@@ -275,7 +275,11 @@ describe('a locked cluster with TLS', needs('kafka', 'kafka-clients'), () => {
     const source = join(import.meta.dirname, '../../../kafka/clients/java/SlowPoller.java')
     const [java, ...args] = javaCommand(source, [brokers, 'orders', file])
     const { stdout, stderr } = await runCommand(java!, args, { timeoutMs })
-    expect(stdout, stderr).toBe('brokers 3 null\ntopic null\nlogged in true\n')
+    expect(stdout.trimEnd().split('\n'), stderr).toEqual([
+      'brokers 3 [DESCRIBE_CONFIGS, IDEMPOTENT_WRITE]',
+      'topic [READ, WRITE, DESCRIBE, DESCRIBE_CONFIGS]',
+      'logged in true',
+    ])
   })
 
   // Guarantee 62.
