@@ -14,6 +14,7 @@ import { newestPythonCommand, pythonCommand } from '../../src/process/python.ts'
 import { releasedProblem } from '../../src/released/released-program.ts'
 import { isNatsServerInstalled } from '../../src/stock-clients/nats-server.ts'
 import { isInstalled, languages } from '../../src/stock-clients/stock-client.ts'
+import { isApplicationInstalled } from './kafka/applications.ts'
 import { areKafkaClientsInstalled } from './kafka/client-program.ts'
 import { pathOf } from './small-servers.ts'
 
@@ -108,6 +109,14 @@ const prerequisites = {
     isMet: areKafkaClientsInstalled,
     advice:
       "kcat or Kafka's client libraries are not installed. Run .ci/install packages and .ci/install kafka.",
+  },
+  spring: {
+    isMet: () => isApplicationInstalled('spring'),
+    advice: 'Spring for Apache Kafka is not installed. Run .ci/install applications.',
+  },
+  opentelemetry: {
+    isMet: () => isApplicationInstalled('opentelemetry'),
+    advice: "OpenTelemetry's Kafka metrics receiver is not built. Run .ci/install applications.",
   },
   prometheus: {
     isMet: () => existsSync(prometheusProgram('promtool')),
