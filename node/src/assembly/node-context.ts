@@ -71,18 +71,7 @@ export function createContext(parts: NodeParts, peers: Peers): NodeContext {
     deadLetterIndexes,
     degrading,
     fullDisks: parts.shared.fullDisks,
-    usage: {
-      *filling(topicIds) {
-        return (yield* readUsage(parts, topicIds)).filling
-      },
-      topicBytes: () => topicBytesOf(directory),
-      dataDirectory() {
-        const { diskTotalBytes: totalBytes, diskFreeBytes } = parts.storage.metrics()
-        // A simulated disk may be infinite.
-        const freeBytes = Number.isFinite(diskFreeBytes) ? diskFreeBytes : undefined
-        return { path: parts.options.folder, totalBytes, freeBytes }
-      },
-    },
+    usage: usageOf(parts),
     attempts,
     senders,
     history: parts.shared.history,
@@ -91,6 +80,21 @@ export function createContext(parts: NodeParts, peers: Peers): NodeContext {
     decoder: parts.shared.decoder,
     backupSource: new BackupSource(parts.storage, parts.pacer),
     changes: parts.changes.log,
+  }
+}
+
+function usageOf(parts: NodeParts): NodeContext['usage'] {
+  return {
+    *filling(topicIds) {
+      return (yield* readUsage(parts, topicIds)).filling
+    },
+    topicBytes: () => topicBytesOf(parts.directory),
+    dataDirectory() {
+      const { diskTotalBytes: totalBytes, diskFreeBytes } = parts.storage.metrics()
+      // A simulated disk may be infinite.
+      const freeBytes = Number.isFinite(diskFreeBytes) ? diskFreeBytes : undefined
+      return { path: parts.options.folder, totalBytes, freeBytes }
+    },
   }
 }
 
