@@ -14,6 +14,7 @@ import type {
   Owner,
 } from '@quorate/node/partition/parts/held-change'
 import { holds } from '@quorate/node/partition/parts/holds'
+import type { PassedDeadlines } from '@quorate/node/partition/parts/passed-deadlines'
 import { termsSkipped } from '@quorate/node/partition/restore/restore-entries'
 import {
   EntryType,
@@ -42,6 +43,11 @@ export interface CommitEvidence extends Trace, Origin {
   readonly others: readonly ShardKey[]
   /** True if every participant has confirmed that it has released its records. */
   readonly isFinished: boolean
+  /**
+   * The cluster time of the commit, or a later one, if the deadline had passed by then. A prolonged Kafka transaction
+   * may have got further shares until that time.
+   */
+  readonly lateMs: number | undefined
 }
 
 /** A participant's share of a transaction or of a half message. */
@@ -87,12 +93,16 @@ export class LogStartView {
 
   /**
    * Returns true if this participant's share ended before the log start, so that retention has deleted the evidence. A
-   * participant forgets a decision only after the deadline, and accepts no share from then on.
+   * participant forgets a decision only after the deadline, and accepts no share from then on. If the transaction was
+   * committed after its deadline, pass the commit's `lateMs`.
    */
-  hasRetiredShare(id: string): boolean {
+  hasRetiredShare(id: string, lateMs = 0): boolean {
     if (this.#holds.get(id) !== undefined) return false
     const state = this.#holds.stateOf(id)
-    return state === 'committed' || (state === 'unknown' && this.#holds.passed.has(id))
+    const { passed } = this.#holds
+    return (
+      state === 'committed' || (state === 'unknown' && passed.has(id) && passed.nowMs >= lateMs)
+    )
   }
 
   /**
@@ -116,31 +126,34 @@ export class LogStartView {
     const lastOldMs = restore === undefined ? -1 : restore.timeMs + limits.deadlineAheadMsMax
     const isOldRow = (id: string): boolean =>
       isOldTerm(shard.start.term) || deadlineOf(id) <= lastOldMs
-    const reader = new EvidenceReader(this.key, take)
+    const reader = new EvidenceReader(this.key, this.#holds.passed, take)
     for (const hold of this.#holds.all()) reader.held(hold, isOldRow(hold.id))
     for (const { id, others } of this.#commits.unreleased())
       reader.committed(id, others, isOldRow(id))
-    let { passed } = this.#holds
     for (const entry of readEntries(source, shard)) {
       if (entry.type !== EntryType.compound) continue
-      for (const change of changesOf(entry)) {
-        passed = passed.after(change)
-        reader.follow(change, isOldTerm(entry.term))
-      }
+      for (const change of changesOf(entry)) reader.follow(change, isOldTerm(entry.term))
     }
     reader.end()
-    return passed.nowMs
+    return reader.passed.nowMs
   }
 }
 
 /** Follows the changes of one log, and reports each commit and each share once, when its last state is known. */
 class EvidenceReader {
+  /** The deadlines that have passed at this point of the log. */
+  passed: PassedDeadlines
   readonly #at: ShardKey
   readonly #take: (evidence: TransactionEvidence) => void
   readonly #shares = new Map<string, ShareEvidence>()
   readonly #commits = new Map<string, CommitEvidence>()
 
-  constructor(at: ShardKey, take: (evidence: TransactionEvidence) => void) {
+  constructor(
+    at: ShardKey,
+    passed: PassedDeadlines,
+    take: (evidence: TransactionEvidence) => void,
+  ) {
+    this.passed = passed
     this.#at = at
     this.#take = take
   }
@@ -156,10 +169,20 @@ class EvidenceReader {
     const at = this.#at
     const others = participants.map(shardKey).filter((key) => key !== at)
     if (others.length === 0) return
-    this.#commits.set(id, { kind: 'commit', id, at, others, isFinished: false, isInherited })
+    const lateMs = this.passed.has(id) ? this.passed.nowMs : undefined
+    this.#commits.set(id, {
+      kind: 'commit',
+      id,
+      at,
+      others,
+      isFinished: false,
+      isInherited,
+      lateMs,
+    })
   }
 
   follow(change: HeldChange, isInherited: boolean): void {
+    this.passed = this.passed.after(change)
     if (change.kind === 'hold') {
       const { id, owner, parts } = change
       const before = this.#shares.get(id)

@@ -15,6 +15,7 @@ import { deadlineOf } from '@quorate/protocol'
 import { sizeOf } from '../files/manifest.ts'
 import { LogStartView, type ShareEvidence, type TransactionEvidence } from './evidence.ts'
 import {
+  doubtfulShares,
   isCommitGone,
   isShareGone,
   mismatchOf,
@@ -92,8 +93,8 @@ class Matcher implements Partitions {
   readonly #halfDeadlines: Float64Array
   /**
    * The buckets that must be judged even if their checksum is zero. Such a bucket has a share that lacks a batch, a
-   * share that is undecided although its coordinator may have finished, or an undecided share of a committed Kafka
-   * transaction.
+   * share that is undecided although its coordinator may have finished, or an undecided or doubtful share of a
+   * committed Kafka transaction.
    */
   readonly #doubted = new Set<number>()
   /** The topics to which each producer group has sent half messages. */
@@ -183,6 +184,7 @@ class Matcher implements Partitions {
     this.#counts[bucket] = (this.#counts[bucket] ?? 0) + 1
     if (evidence.kind === 'released' || evidence.isInherited) return
     if (evidence.kind === 'commit') {
+      if (doubtfulShares(this, evidence).length > 0) this.#doubted.add(bucket)
       for (const other of evidence.others) {
         if (!isShareGone(this, other, evidence.id)) this.#add(evidence.id, evidence.at, other, 1)
       }

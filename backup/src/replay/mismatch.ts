@@ -45,6 +45,19 @@ export function isShareGone(partitions: Partitions, key: ShardKey, id: string): 
   return partitions.starts.get(key)?.hasRetiredShare(id) ?? isDeleted(partitions, key)
 }
 
+/**
+ * Returns the participants of a prolonged Kafka transaction whose share seems to be gone, but may have arrived after
+ * their log start. This compares the clocks of two logs, so it only raises a suspicion.
+ */
+export function doubtfulShares(partitions: Partitions, commit: CommitEvidence): ShardKey[] {
+  const { id, at, others, lateMs } = commit
+  if (lateMs === undefined || at !== partitions.kafkaCoordinator) return []
+  return others.filter((key) => {
+    const start = partitions.starts.get(key)
+    return start?.hasRetiredShare(id) === true && !start.hasRetiredShare(id, lateMs)
+  })
+}
+
 /** Returns true if the coordinator's commit needs no evidence, because retention or a deletion has removed it. */
 export function isCommitGone(partitions: Partitions, key: ShardKey, id: string): boolean {
   const start = partitions.starts.get(key)
@@ -114,8 +127,13 @@ function judgeTransaction(
   // An undecided share of a Kafka transaction may be incomplete, because a share can have any number of batches, even
   // none. This is no fault in a consistent backup, which has all batches, and whose coordinator notifies the
   // participants after the restore.
-  if (isKafka && lacking.length > 0 && broken.length === 0)
-    return { problem: 'unconfirmed', lacking, isOfCut: commit?.isFinished !== false }
+  const doubtful = (commit === undefined ? [] : doubtfulShares(partitions, commit)).filter(
+    (key) => !shares.some(({ at }) => at === key),
+  )
+  if (isKafka && lacking.length + doubtful.length > 0 && broken.length === 0) {
+    const isOfCut = lacking.length > 0 && commit?.isFinished !== false
+    return { problem: 'unconfirmed', lacking: [...lacking, ...doubtful], isOfCut }
+  }
   // A share that a client has rolled back is torn in the cluster too, and says nothing about the backup.
   const isOfCut = absent.length > 0 || shares.some(({ absentParts }) => absentParts > 0)
   if (lacking.length > 0) return { problem: 'torn', lacking, isOfCut }

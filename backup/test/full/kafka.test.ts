@@ -7,6 +7,7 @@ import { expect, test } from 'vitest'
 import { MixedRig } from '../../../node/test/kafka/mixed-rig.ts'
 import { Brokers, TestProducer } from '../../../node/test/kafka/transactions-rig.ts'
 import { TestCluster } from '../../../node/test/node/cluster.ts'
+import { changeLimits } from '../../../node/test/node/per-test.ts'
 import { backupIds, openBackup } from '../../src/files/reader.ts'
 import { matchTransactions } from '../../src/replay/matching.ts'
 import { replayMetadata } from '../../src/replay/replay.ts'
@@ -104,6 +105,50 @@ test('a restore keeps committed Kafka transactions, aborts open ones, and forget
   cluster.pass(5000)
   expect(recordsOf(cluster, 'out').map(({ value }) => value)).toEqual(['committed', 'new'])
   expect(brokers.undecided()).toBe(0)
+})
+
+test('a restore aborts a transaction with a timeout of an hour without waiting for that hour', () => {
+  const { cluster } = new MixedRig()
+  cluster.client('n1').create('out', { partitions: 2, segmentMs: 10_000, retentionMs: 10_000 })
+  const brokers = new Brokers(cluster)
+  const [late, open] = ['late', 'open'].map((id) => TestProducer.started(brokers, id, 3_600_000))
+  late!.send(0, 'late')
+  open!.send(1, 'open')
+  cluster.pass(120_000)
+  expect(late!.end('commit')).toBe('NONE')
+  cluster.pass(60_000)
+  const { backup } = takeBackup(cluster)
+  expect(verifyBackup(backup, backup.manifest.id).problems).toEqual([])
+  restore(cluster, backup, 1)
+  cluster.pass(5000)
+  expect([brokers.undecided(), recordsOf(cluster, 'out', 1)]).toEqual([0, []])
+})
+
+test('salvage reports a missing share of a prolonged transaction, although its deadline is before the log start', () => {
+  const cluster = TestCluster.ready('kafka-salvage', 3, { kafka: true })
+  const options = { partitions: 3, replicas: 1, segmentMs: 1000, retentionMs: 1000 }
+  cluster.client('n1').create('out', options)
+  const brokers = new Brokers(cluster)
+  changeLimits({ kafkaDeadlineMsMax: 500 })
+  const long = TestProducer.started(brokers, 'long', 3_600_000)
+  const other = TestProducer.started(brokers, 'other')
+  const partition = [0, 1, 2].find(
+    (each) => brokers.leaderNode(each) !== brokers.coordinatorNode(),
+  )!
+  long.add(partition)
+  for (let round = 0; round < 3; round += 1) {
+    other.send(partition, 'retired')
+    other.end('commit')
+    cluster.pass(11_000)
+  }
+  // No log says whether the transaction had records in the part of this partition's log that is missing.
+  cluster.crash(brokers.leaderNode(partition))
+  expect(long.end('commit')).toBe('NONE')
+  const folder = salvageAll(cluster)
+  const backup = openBackup(folder, backupIds(folder).at(-1)!)
+  expect(reportIn(backup.manifest)!.transactions).toMatchObject([
+    { problem: 'unconfirmed', lacking: [{ topic: 'out', partition }] },
+  ])
 })
 
 test('a Kafka transaction with an undecided share passes in a consistent backup, and is unconfirmed in a salvaged one', () => {

@@ -43,7 +43,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'kafka-barrier-skipped',
     harm: 'Kafka Streams restores its state without the last transaction of its predecessor',
-    patches: [inBarrier('kafka !== undefined)', 'kafka === undefined)')],
+    patches: [inBarrier("return stage !== 'open' && stage !== 'ended'", 'return false')],
     says: /the barrier has reported the end/,
   },
   {
@@ -57,7 +57,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'salvage does not report a Kafka transaction that has lost some of its batches',
     patches: [
       inMismatch(
-        "return { problem: 'unconfirmed', lacking, isOfCut: commit?.isFinished !== false }",
+        "return { problem: 'unconfirmed', lacking: [...lacking, ...doubtful], isOfCut }",
         'return undefined',
       ),
     ],

@@ -103,6 +103,21 @@ export const kafkaGroupLimitTable = {
     about: 'How long the coordinator remembers a transactional id that is not used.',
     replicated: true,
   },
+  kafkaTimeoutMsMax: {
+    value: 3_600_000,
+    unit: 'ms',
+    error: 'none',
+    about:
+      'The `transaction.timeout.ms` of a Kafka producer. A longer one gets `INVALID_TRANSACTION_TIMEOUT`.',
+  },
+  kafkaDeadlineMsMax: {
+    value: 60_000,
+    unit: 'ms',
+    error: 'none',
+    about:
+      'How far ahead the deadline in the id of a Kafka transaction is. A transaction with a longer timeout ' +
+      'stays open beyond it, but counts towards `recentTransactionsMax` only as long as one with this timeout.',
+  },
   kafkaEvictedIdBytesMax: {
     value: 16 * mib,
     unit: 'bytes',
@@ -154,11 +169,11 @@ export const kafkaGroupLimitTable = {
     replicated: true,
   },
   kafkaBarrierWaitMs: {
-    value: 20_000,
+    value: 500,
     unit: 'ms',
     error: 'none',
     about:
       'How long a `read_uncommitted` query for the end of a compacted partition waits for the ' +
-      'Kafka transactions that are held there. It then gets `LEADER_NOT_AVAILABLE`.',
+      'Kafka transactions that are committing there. That partition then gets `LEADER_NOT_AVAILABLE`.',
   },
 } as const

@@ -29,6 +29,7 @@ import {
   unlessOutdated,
 } from './interface/partition-options.ts'
 import { describeReplica, type ShardReplicaState } from './interface/replica-description.ts'
+import { producersIn } from './kafka/transaction-reports.ts'
 import { ActorTasks } from './leader/actor-tasks.ts'
 import { PartitionLeader } from './leader/partition-leader.ts'
 import { type ApplyResult, PartitionMachine } from './machine/machine.ts'
@@ -38,7 +39,10 @@ import { producers } from './parts/producers.ts'
 import { addFirstGap } from './restore/restore-entries.ts'
 import type { LeaderAddress } from './service/leader-service.ts'
 
-type Running = Exclude<PartitionMessage, { type: 'recovered' | 'describe' | 'retire' }>
+type Running = Exclude<
+  PartitionMessage,
+  { type: 'recovered' | 'describe' | 'producers' | 'retire' }
+>
 
 const drainPollMs = 10
 
@@ -159,6 +163,11 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
       case 'describe':
         message.respond(this.#describe())
         return
+      case 'producers': {
+        const machine = this.#halted === undefined ? this.#shell.machine : undefined
+        message.respond(machine && producersIn(machine))
+        return
+      }
       case 'repair':
         this.#shell.used()
         this.#shell.receive(message)

@@ -20,6 +20,8 @@ interface Case {
   readonly allowed?: KafkaErrorName
   /** The answer to a user without the rights, if it is not the authorization error of the resource. */
   readonly refusal?: KafkaErrorName
+  /** Rights that are near misses of the needed ones, but allow this request. */
+  readonly alsoAllows?: readonly string[]
 }
 
 let rig: RightsRig
@@ -79,6 +81,9 @@ const inTransaction = (needs: string[], run: Case['run']): Case => ({
   allowed: 'INVALID_PRODUCER_ID_MAPPING',
 })
 
+const listTransactions = (by: TopicsClient) =>
+  by.request('ListTransactions', { stateFilters: [], producerIdFilters: [] })
+
 /** Each reset commits another offset, because one that changes nothing is not audited. */
 let resets = 0
 
@@ -126,6 +131,20 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
     ),
   ],
   EndTxn: [inTransaction([], (by) => by.request('EndTxn', { ...producer, committed: true }))],
+  ListTransactions: [reads([], listTransactions)],
+  DescribeTransactions: [
+    {
+      needs: ['transactional-id unknown'],
+      run: (by) => by.request('DescribeTransactions', { transactionalIds: ['unknown'] }),
+      allowed: 'TRANSACTIONAL_ID_NOT_FOUND',
+      alsoAllows: ['operator'],
+    },
+  ],
+  DescribeProducers: [
+    reads(['consume orders'], (by) =>
+      by.request('DescribeProducers', { topics: [{ name: 'orders', partitionIndexes: [0] }] }),
+    ),
+  ],
   Fetch: [
     reads(['consume orders'], (by) => by.fetchAt({ topic: 'orders' })),
     reads(['consume orders'], (by) => by.fetchAt({ topicId })),
@@ -275,7 +294,7 @@ function tryAs(rights: readonly string[], run: Case['run']) {
 test.each(Object.keys(adapters) as AdaptedApi[])(
   '%s needs exactly its rights, and is audited',
   (api) => {
-    for (const { needs, run, changes, allowed = 'NONE', refusal } of table[api]) {
+    for (const { needs, run, changes, allowed = 'NONE', refusal, alsoAllows } of table[api]) {
       expect(() => run(new TopicsClient(rig.cluster))).toThrow('closed')
       const besides = (need: string) =>
         needs.filter((other) => other !== need).map((other) => waysTo(other)[0]!)
@@ -285,7 +304,7 @@ test.each(Object.keys(adapters) as AdaptedApi[])(
           : (refusal ?? `${need.includes('group') ? 'GROUP' : 'TOPIC'}_AUTHORIZATION_FAILED`)
         for (const rights of [
           ...(need === needs[0] ? [[]] : []),
-          [...besides(need), ...nearMisses(need)],
+          [...besides(need), ...nearMisses(need).filter((miss) => !alsoAllows?.includes(miss))],
         ])
           expect(tryAs(rights, run), `${rights}`).toMatchObject({
             error,
@@ -327,6 +346,21 @@ test('OffsetDelete also needs the right to describe each topic', () => {
     refusals: [{ door: 'kafka' }],
   })
   expect(tryAs([...needs, 'produce orders'], run).error).toBe('NONE')
+})
+
+test('a transaction is shown to its users and to monitors, with the topics that they may describe', () => {
+  const transactionalId = 'shown'
+  const started = admin.request('InitProducerId', { transactionalId, transactionTimeoutMs: 60_000 })
+  const added = [{ name: 'orders', partitions: [0] }]
+  admin.request('AddPartitionsToTxn', { ...started, transactionalId, topics: added })
+  const shownTo = (by: TopicsClient) => [
+    listTransactions(by).transactionStates.some((each) => each.transactionalId === transactionalId),
+    by.request('DescribeTransactions', { transactionalIds: [transactionalId] })
+      .transactionStates[0]!.topics.length,
+  ]
+  expect(shownTo(as(['monitor']))).toEqual([true, 1])
+  expect(shownTo(as(['transactional-id shown']))).toEqual([true, 0])
+  expect(shownTo(as(['transactional-id other', 'consume orders']))).toEqual([false, 0])
 })
 
 test('no list or lookup by UUID names what the user may not describe', () => {

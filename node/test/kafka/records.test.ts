@@ -346,6 +346,19 @@ test.each<Compression>(['none', 'gzip'])(
   },
 )
 
+test('ListOffsets answers queries about tiered storage as a broker whose whole log is local', () => {
+  const { kafka } = start()
+  kafka.produce('t', plain('abc'))
+  const topics = [{ name: 't', partitions: [{ partitionIndex: 0, offset: 2 }] }]
+  kafka.request('DeleteRecords', { topics, timeoutMs: 1000 })
+  expect([-4, -5, -6, -7].map((kind) => kafka.offsetAt('t', kind))).toMatchObject([
+    { errorCode: 0, offset: 2 },
+    { errorCode: 0, offset: -1 },
+    { errorCode: 0, offset: -1 },
+    { errorCode: errors.UNSUPPORTED_VERSION },
+  ])
+})
+
 test('a consumer reaches the end before a restore gap, and continues after it', () => {
   start().kafka.produce('t', plain('ab'))
   cluster.stop('n1')

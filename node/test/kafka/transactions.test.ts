@@ -2,6 +2,7 @@
 
 import { chunksOf, emptyChunks, readBatchHeader, validateBatch } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
+import { RecentEnds } from '../../src/partition/held/recent-ends.ts'
 import { Login } from '../access/rights-rig.ts'
 import { batchOf } from '../node/client.ts'
 import { changeLimits, checkedCluster } from '../node/per-test.ts'
@@ -169,7 +170,7 @@ describe('a transaction', () => {
     expect(producer.produce(0, ['b'])).toBe('POLICY_VIOLATION')
     expect(producer.offset(1)).toBe('INVALID_COMMIT_OFFSET_SIZE')
     expect(new TestProducer(brokers, 'second').init()).toBe('POLICY_VIOLATION')
-    expect(new TestProducer(brokers, 'payments', 300_001).init()).toBe(
+    expect(new TestProducer(brokers, 'payments', 3_600_001).init()).toBe(
       'INVALID_TRANSACTION_TIMEOUT',
     )
     expect(new TestProducer(brokers, 'x'.repeat(256)).init()).toBe('INVALID_REQUEST')
@@ -262,30 +263,56 @@ describe('a late request on an abandoned connection', () => {
 })
 
 describe('the end offset', () => {
-  const askEnd = (brokers: Brokers, isolationLevel: number) => {
-    const client = brokers.leader(0)
-    const topics = [{ name: 'out', partitions: [{ partitionIndex: 0, timestamp: -1 }] }]
-    const pending = client.ask('ListOffsets', { isolationLevel, topics })
-    brokers.cluster.pass(300)
-    return () => pending.response?.topics[0]?.partitions[0]
+  const latest = (name: string) => ({ name, partitions: [{ partitionIndex: 0, timestamp: -1 }] })
+  /** Returns a function that gives the offset or the error of each topic, once the response has arrived. */
+  const askEnd = (
+    brokers: Brokers,
+    isolationLevel: number,
+    names = ['out'],
+    timeoutMs = 30_000,
+  ) => {
+    const request = { isolationLevel, topics: names.map(latest), timeoutMs }
+    const pending = brokers.leader(0).ask('ListOffsets', request)
+    brokers.cluster.pass(100)
+    return () =>
+      pending.response?.topics.map((topic) =>
+        errorIn(topic) === 'NONE' ? topic.partitions[0]!.offset : errorIn(topic),
+      )
   }
 
-  test('of a compacted topic waits for the transactions that were open at a read_uncommitted query', () => {
-    const { brokers, cluster, producer } = start({ cleanupPolicy: 'compact' })
+  test('of a compacted topic waits only for a transaction with offsets, and only with read_uncommitted', () => {
+    const { brokers, cluster, native, producer } = start({ cleanupPolicy: 'compact' })
+    native.create('other', { partitions: 1, cleanupPolicy: 'compact' })
     producer.send(0, 'a')
-    const [end, committedEnd] = [askEnd(brokers, 0), askEnd(brokers, 1)]
-    expect([end(), committedEnd()?.offset]).toEqual([undefined, 0])
-    TestProducer.started(brokers, 'later').send(0, 'b')
+    TestProducer.started(brokers, 'idle').send(0, 'b')
+    expect(askEnd(brokers, 0)()).toEqual([0])
+    producer.offset(1)
+    expect(askEnd(brokers, 1)()).toEqual([0])
+    expect(askEnd(brokers, 0, ['out'], 50)()).toEqual(['LEADER_NOT_AVAILABLE'])
+    const refused = askEnd(brokers, 0, ['out', 'other'])
+    cluster.pass(500)
+    expect(refused()).toEqual(['LEADER_NOT_AVAILABLE', 0])
+    const end = askEnd(brokers, 0)
+    expect(end()).toBeUndefined()
     producer.end('commit')
-    cluster.pass(200)
-    expect(end()?.offset).toBe(1)
-    changeLimits({ kafkaBarrierWaitMs: 200 })
-    expect(errorIn(askEnd(brokers, 0)())).toBe('LEADER_NOT_AVAILABLE')
+    cluster.pass(100)
+    expect(end()).toEqual([1])
   })
 
   test('of any other topic does not wait', () => {
     const { brokers, producer } = start()
     producer.send(0, 'a')
-    expect(askEnd(brokers, 0)()?.offset).toBe(0)
+    producer.offset(1)
+    expect(askEnd(brokers, 0)()).toEqual([0])
   })
+})
+
+test('a leader knows which transactions have ended since a recent time, and suspects all before that', () => {
+  const ends = new RecentEnds(1000)
+  expect([999, 1000].map((sinceMs) => ends.mayHaveEnded('a', sinceMs))).toEqual([true, false])
+  ends.add('a', 5900)
+  ends.tick(6000)
+  expect(['a', 'b'].map((id) => ends.mayHaveEnded(id, 5800))).toEqual([true, false])
+  ends.tick(11_000)
+  expect([5800, 6000].map((sinceMs) => ends.mayHaveEnded('a', sinceMs))).toEqual([true, false])
 })

@@ -1,9 +1,9 @@
 // The operations behind the transaction APIs of the Kafka protocol. They are part of the table in operations.ts. Each
-// needs the right on its transactional id, because anybody who can use an id can fence its owner.
+// operation of a producer needs the right on its transactional id, because anybody who can use an id can fence its owner.
 import { nothing } from '../operations/changes.ts'
 import { kafkaLevel } from '../operations/feature-levels.ts'
 import { encoded, type Operation } from '../operations/operation.ts'
-import { type Need, onGroup } from '../operations/rights.ts'
+import { type Need, onGroup, perItem } from '../operations/rights.ts'
 
 export interface KafkaProducerId {
   readonly producerId: number
@@ -42,6 +42,19 @@ function withGroup(meaning: string): Operation<WithId, unknown> {
   }
 }
 
+function report(meaning: string): Operation<unknown, unknown> {
+  return {
+    meaning,
+    request: encoded('internal'),
+    reply: encoded('internal'),
+    needs: perItem,
+    changes: nothing,
+    level: kafkaLevel,
+    retry: 'safe',
+    servedBy: 'leader',
+  }
+}
+
 export const kafkaTransactionOperations = {
   'kafka-check-transactional-id': ofProducer('Checks that the caller may use a transactional id.'),
   'kafka-init-transactions': ofProducer(
@@ -58,4 +71,13 @@ export const kafkaTransactionOperations = {
     'Stores the record batches of a transaction. Each topic also needs the right to produce to it.',
   ),
   'kafka-end-transaction': ofProducer('Commits or aborts a transaction.'),
+  'kafka-list-transactions': report(
+    'Lists the transactional ids that the caller may use or monitor.',
+  ),
+  'kafka-describe-transaction': report(
+    'Describes a transactional id that the caller may use or monitor.',
+  ),
+  'kafka-describe-producers': report(
+    'Lists the producers of partitions. Each topic needs the right to consume it.',
+  ),
 }

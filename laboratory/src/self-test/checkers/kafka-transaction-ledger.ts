@@ -40,7 +40,7 @@ export interface AttemptRecord {
   offset?: number
   /** The id of the transaction that holds it. */
   heldUnder?: string
-  /** The lowest end offset that a barrier has reported for a query that began after the acknowledgement. */
+  /** The lowest end offset that a barrier has reported for a query that had to wait for this record. */
   below?: number
 }
 
@@ -96,10 +96,14 @@ export class KafkaTransactionLedger {
 
   /**
    * Records the start of a `read_uncommitted` query for a partition's end. Returns a function that checks the answer.
+   * The end must cover the transactions that are committed, or whose offsets the coordinator has accepted.
    */
   askingEnd(partition: number): (end: number) => void {
     const awaited = [...this.#records.values()].filter(
-      (record) => record.partition === partition && record.provisional !== undefined,
+      (record) =>
+        record.partition === partition &&
+        record.provisional !== undefined &&
+        (record.attempt.isOffsetAcked || record.attempt.commit !== undefined),
     )
     return (end) => {
       for (const record of awaited) {

@@ -65,7 +65,15 @@ export const kafkaTransactionScenes: readonly Plan[] = [
   scene({ ids: 10, everyMs: 10, abortPerMille: 100 }, oftenLate, [], slowDisks),
   // Producers fence each other and outlast their deadlines, while the leaderships move.
   scene(
-    { ids: 8, rivals: 8, everyMs: 150, timeoutMs: 600, abortPerMille: 0, stallPerMille: 400 },
+    {
+      ids: 8,
+      rivals: 8,
+      everyMs: 150,
+      timeoutMs: 600,
+      abortPerMille: 0,
+      stallPerMille: 400,
+      endPauseMs: 200,
+    },
     {},
     [at(4_000, 'transfer-storm', 1_000)],
   ),

@@ -35,6 +35,7 @@ const smallTables: Readonly<Record<TableName, SmallTable>> = {
   },
   openTransactionsMax: { sizes: [1, 3], isUsed: mayRefuseTransactions },
   recentTransactionsMax: { sizes: [10, 30], isUsed: mayRefuseTransactions },
+  kafkaDeadlineMsMax: { sizes: [5, 200], isUsed: ({ kafka }) => kafka?.transactions !== undefined },
   compactionMapBytes: { sizes: [1], isUsed: ({ compaction }) => compaction !== undefined },
   rollPointsMax: { sizes: [16], isUsed: () => true },
 }

@@ -20,6 +20,11 @@ const transactionFields = {
   abortPerMille: s.between(0, 1_000),
   /** How many of every 1,000 steps of a transaction are followed by a pause of up to about its timeout. */
   stallPerMille: s.between(0, 1_000),
+  /**
+   * The longest pause before EndTxn, during which a query for the end of a partition can meet a transaction with offsets.
+   * Defaults to none.
+   */
+  endPauseMs: s.optional(s.between(0, 10_000)),
 }
 
 export interface PlanKafkaTransactions extends Shape<typeof transactionFields> {}

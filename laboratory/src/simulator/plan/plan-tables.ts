@@ -18,6 +18,8 @@ export const tableFields = {
   heldBytesMax: lowered('heldBytesMax'),
   openTransactionsMax: lowered('openTransactionsMax'),
   recentTransactionsMax: lowered('recentTransactionsMax'),
+  /** With a near deadline, Kafka transactions of a few seconds take the paths of those that last for an hour. */
+  kafkaDeadlineMsMax: lowered('kafkaDeadlineMsMax'),
   compactionMapBytes: lowered('compactionMapBytes'),
   rollPointsMax: lowered('rollPointsMax', 16),
 }

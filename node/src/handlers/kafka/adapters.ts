@@ -17,7 +17,9 @@ import { produceAdapters } from './produce.ts'
 import { reassignmentAdapters } from './reassignments.ts'
 import type { KafkaAdapters } from './session.ts'
 import { topicAdapters } from './topics.ts'
+import { transactionAdminAdapters } from './transaction-admin.ts'
 import { transactionLookupMethod } from './transaction-lookup.ts'
+import { transactionProgressMethod } from './transaction-progress.ts'
 import { transactionAdapters } from './transactions.ts'
 
 export const adapters: KafkaAdapters = {
@@ -32,6 +34,7 @@ export const adapters: KafkaAdapters = {
   ...consumerGroupAdapters,
   ...groupOffsetAdapters,
   ...transactionAdapters,
+  ...transactionAdminAdapters,
 }
 
 export const kafkaModule = handlerModule<never>({}, [
@@ -40,4 +43,5 @@ export const kafkaModule = handlerModule<never>({}, [
   mirrorMethod,
   nativeOffsetsMethod,
   transactionLookupMethod,
+  transactionProgressMethod,
 ])

@@ -3,8 +3,8 @@
 
 import type { ErrorCode } from '@quorate/protocol'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
+import { limits } from '../../limits/limits.ts'
 import { all, type Task } from '../../scheduling/task.ts'
-import type { Needs } from '../common/context.ts'
 import { attempt, type KafkaCall } from './operations.ts'
 import {
   confirmedEnd,
@@ -16,20 +16,22 @@ import {
   type PartitionsContext,
 } from './partitions.ts'
 import type { KafkaAdapters } from './session.ts'
-import { passBarrier } from './transaction-barrier.ts'
+import { type BarrierContext, hasBarrier, passBarrier } from './transaction-barrier.ts'
 
-type Context = PartitionsContext & Needs<'held'>
-type Request = KafkaCall<readonly KafkaOffsetQuery[]>
+type Context = PartitionsContext & BarrierContext
+type Request = KafkaCall<{
+  readonly queries: readonly KafkaOffsetQuery[]
+  /** If this is set, the latest offset of a compacted topic waits up to this long for committing transactions. */
+  readonly barrierWaitMs?: number | undefined
+}>
 
 interface KafkaOffsetQuery extends KafkaPartition {
   /**
-   * The position to find: a timestamp, -1 for the latest offset, -2 for the earliest or -3 for the record with the highest
-   * timestamp, as in ListOffsets. `next` asks for the offset that the next record will get. That differs from the latest
-   * offset only while the log ends with the gap in the offsets that a restore leaves.
+   * The position to find: a timestamp, or one of the negative values of ListOffsets. `next` asks for the offset that the
+   * next record will get. That differs from the latest offset only while the log ends with the gap in the offsets that a
+   * restore leaves.
    */
   readonly at: number | 'next'
-  /** If true, the latest offset of a compacted topic is found only after the Kafka transactions held there have ended. */
-  readonly awaitsTransactions?: boolean
 }
 
 interface KafkaFoundOffset {
@@ -38,8 +40,10 @@ interface KafkaFoundOffset {
   readonly timestamp?: number
 }
 
-/** The special values of a query. Later versions of ListOffsets have further ones. */
+/** The special values of a query. */
 const [latest, earliest, highestTimestamp] = [-1, -2, -3]
+/** The values that concern tiered storage. They are answered as by a Kafka broker without it, whose whole log is local. */
+const [earliestLocal, latestTiered, earliestPendingUpload] = [-4, -5, -6]
 /** The number of partitions that a request searches concurrently. Each search holds the entries of one read. */
 const searchesAtOnce = 16
 
@@ -51,47 +55,57 @@ const found = (offset: number, timestamp = -1): KafkaFoundOffset => ({
 const failed = (errorCode: number): KafkaFoundOffset => ({ errorCode, offset: -1 })
 
 function* handleListOffsets(context: Context, request: Request): Task<KafkaFoundOffset[]> {
+  const { queries, barrierWaitMs } = request.body
   const partitions = yield* context.shares.paced(
     request.caller,
-    locate(context, request, 'describe', request.body),
+    locate(context, request, 'describe', queries),
   )
   const results: KafkaFoundOffset[] = []
-  const searches: Task[] = []
-  const others: Task[] = []
-  function* answer(query: KafkaOffsetQuery, index: number): Task {
-    results[index] = yield* positionOf(context, request, partitions[index]!, query)
+  const [searches, others]: [Task[], Task[]] = [[], []]
+  const barred: { readonly index: number; readonly local: LocalPartition }[] = []
+  function* answer(index: number, errorCode: number = kafkaErrors.NONE): Task {
+    const local = errorCode === kafkaErrors.NONE ? partitions[index]! : errorCode
+    results[index] = yield* positionOf(local, queries[index]!)
   }
-  for (const [index, query] of request.body.entries())
-    (isSearch(query.at) ? searches : others).push(answer(query, index))
-  yield* all(others)
-  for (let at = 0; at < searches.length; at += searchesAtOnce)
-    yield* all(searches.slice(at, at + searchesAtOnce))
+  function* answerSearches(): Task {
+    for (let at = 0; at < searches.length; at += searchesAtOnce)
+      yield* all(searches.slice(at, at + searchesAtOnce))
+  }
+  function* answerBarred(waitMs: number): Task {
+    const locals = barred.map(({ local }) => local)
+    const errorCodes = yield* passBarrier(context, request.caller, locals, waitMs)
+    yield* all(barred.map(({ index }, at) => answer(index, errorCodes[at])))
+  }
+  for (const [index, { at }] of queries.entries()) {
+    const local = partitions[index]!
+    const mayWait = barrierWaitMs !== undefined && at === latest && typeof local !== 'number'
+    if (mayWait && hasBarrier(local)) barred.push({ index, local })
+    else (isSearch(at) ? searches : others).push(answer(index))
+  }
+  if (barrierWaitMs !== undefined && barred.length > 0) others.push(answerBarred(barrierWaitMs))
+  yield* all([...others, answerSearches()])
   return results
 }
 
 function isSearch(at: KafkaOffsetQuery['at']): boolean {
-  return at !== 'next' && at !== latest && at !== earliest
+  return at !== 'next' && (at >= 0 || at === highestTimestamp)
 }
 
 function* positionOf(
-  context: Context,
-  { caller }: Request,
   local: LocalPartition | number,
-  { at, awaitsTransactions }: KafkaOffsetQuery,
+  { at }: KafkaOffsetQuery,
 ): Task<KafkaFoundOffset> {
   if (typeof local === 'number') return failed(local)
   if (at === 'next') {
     const end = yield* confirmedEnd(local)
     return end === undefined ? failed(kafkaErrors.NOT_LEADER_OR_FOLLOWER) : found(end)
   }
-  if (at < highestTimestamp) return failed(kafkaErrors.UNSUPPORTED_VERSION)
-  if (at === latest && awaitsTransactions) {
-    const errorCode = yield* passBarrier(context, caller, local)
-    if (errorCode !== kafkaErrors.NONE) return failed(errorCode)
-  }
+  if (at < earliestPendingUpload) return failed(kafkaErrors.UNSUPPORTED_VERSION)
   if (isSearch(at)) return yield* search(local, at)
-  const answer = yield* confirmedPosition(local, at === latest ? 'latest' : 'earliest')
-  return 'error' in answer ? failed(kafkaErrorOf({ code: answer.error })) : found(answer.offset)
+  const isStart = at === earliest || at === earliestLocal
+  const answer = yield* confirmedPosition(local, isStart ? 'earliest' : 'latest')
+  if ('error' in answer) return failed(kafkaErrorOf({ code: answer.error }))
+  return found(at === latestTiered || at === earliestPendingUpload ? -1 : answer.offset)
 }
 
 /** Searches by timestamp. The offset is -1 if no record matches. */
@@ -110,14 +124,16 @@ function searchErrorOf(code: ErrorCode): number {
 
 export const listOffsetsAdapters = {
   *ListOffsets(exchange, request) {
-    const body = request.topics.flatMap((topic) =>
+    const queries = request.topics.flatMap((topic) =>
       topic.partitions.map(({ partitionIndex, timestamp }) => ({
         topic,
         partition: partitionIndex,
         at: timestamp,
-        awaitsTransactions: request.isolationLevel === 0,
       })),
     )
+    const timeoutMs = request.timeoutMs > 0 ? request.timeoutMs : Number.POSITIVE_INFINITY
+    const waitMs = Math.min(limits.kafkaBarrierWaitMs, timeoutMs)
+    const body = { queries, barrierWaitMs: request.isolationLevel === 0 ? waitMs : undefined }
     const outcome = yield* attempt(exchange, 'kafka-list-offsets', { body }, handleListOffsets)
     const next = inOrder(outcome, { offset: -1 })
     const topics = request.topics.map(({ name, partitions }) => ({
@@ -135,10 +151,11 @@ export const listOffsetsAdapters = {
    * applies. Tools send no `currentLeaderEpoch`, and get the end of the log, whichever epoch they request.
    */
   *OffsetForLeaderEpoch(exchange, request) {
-    const body = request.topics.flatMap(({ topic: name, partitions }) => {
+    const queries = request.topics.flatMap(({ topic: name, partitions }) => {
       const topic = { name }
       return partitions.map(({ partition }) => ({ topic, partition, at: 'next' as const }))
     })
+    const body = { queries }
     const outcome = yield* attempt(exchange, 'kafka-list-offsets', { body }, handleListOffsets)
     const next = inOrder(outcome, { offset: -1 })
     const topics = request.topics.map(({ topic, partitions }) => ({

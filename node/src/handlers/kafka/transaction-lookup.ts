@@ -21,6 +21,8 @@ const foundSchema = s.inline({
   producer: s.optionalOrUndefined(s.inline({ producerId: s.integer, producerEpoch: s.integer })),
   /** The id of the open transaction, if there is one. */
   id: s.optionalOrUndefined(s.text),
+  /** True if that transaction may outlast the deadline in its id. It is absent below `sizeLevel`. */
+  isProlonged: s.optionalOrUndefined(s.flag),
   /** The keys of the requested shards that have been added to the open transaction. */
   added: s.list(s.text),
 })
@@ -50,17 +52,20 @@ function* lookUpHere(
   const replica = home && context.replicas.get(home)
   if (replica === undefined || 'error' in (yield* confirmedPosition({ replica }, 'latest')))
     throw new QuorateError('QUORATE_NOT_LEADER')
-  const row = localCoordinator(context).appliedRow(transactionalId)
+  const coordinator = localCoordinator(context)
+  const row = coordinator.appliedRow(transactionalId)
   if (row === undefined) return { added: [] }
   const { producerId, producerEpoch } = row.state
   const partitions = new Set<string>(row.open?.partitions.map(shardKey))
   const added = shards.filter((key) => partitions.has(key))
-  return { producer: { producerId, producerEpoch }, id: row.open?.id, added }
+  const id = row.open?.id
+  const isProlonged = id !== undefined && coordinator.isProlonged(id) ? true : undefined
+  return { producer: { producerId, producerEpoch }, id, isProlonged, added }
 }
 
 /** Asks the coordinator once for all partitions of a request. If it does not answer, each gets a retriable error. */
 export function* lookUpTransaction(
-  context: Needs<'cluster' | 'metadata' | 'peers'>,
+  context: Needs<'cluster' | 'host' | 'metadata' | 'peers'>,
   transactionalId: string,
   shards: readonly PartitionName[],
 ): Task<TransactionOf> {
@@ -69,15 +74,16 @@ export function* lookUpTransaction(
   const [home, node] = [coordinatorShard(context), reachableCoordinator(context)]
   if (home === undefined || node === undefined) return unanswered
   const lookup = { transactionalId, shards: shards.map(shardKey) }
+  const lookedUpMs = context.host.monotonicMs()
   const outcome = yield* callPeer(context, node, transactionLookupMethod, lookup)
   if ('error' in outcome) return unanswered
-  const { producer, id } = outcome.value
+  const { producer, id, isProlonged } = outcome.value
   const added = new Set(outcome.value.added)
   return (header, shard) => {
     const refusal = identityError(producer, header)
     if (refusal !== kafkaErrors.NONE) return refusal
     return id !== undefined && added.has(shardKey(shard))
-      ? { id, home }
+      ? { id, home, ...(isProlonged && { lookedUpMs }) }
       : kafkaErrors.INVALID_TXN_STATE
   }
 }

@@ -29,7 +29,7 @@ type Context = Authorizing & Needs<'host' | 'kafka' | 'metadataLog' | 'peers'>
 const { NONE, INVALID_PRODUCER_EPOCH, PRODUCER_FENCED } = kafkaErrors
 
 /** Translates the error of an operation that names a transactional id and no group. */
-function errorOf(error: QuorateError): number {
+export function transactionErrorOf(error: QuorateError): number {
   if (error.code === 'QUORATE_PERMISSION') return kafkaErrors.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
   if (error.code === 'QUORATE_INVALID_ARGUMENT') return kafkaErrors.INVALID_REQUEST
   return groupErrorOf(error)
@@ -49,7 +49,7 @@ function* checkId(exchange: SessionExchange, transactionalId: string): Task<numb
   const outcome = yield* attempt(exchange, 'kafka-check-transactional-id', { body }, () =>
     ready(NONE),
   )
-  return 'value' in outcome ? outcome.value : errorOf(outcome.error)
+  return 'value' in outcome ? outcome.value : transactionErrorOf(outcome.error)
 }
 
 function senderOf<Body extends KafkaProducer>({
@@ -164,14 +164,14 @@ export const transactionAdapters = {
     )
     return 'value' in outcome
       ? outcome.value
-      : { errorCode: errorOf(outcome.error), producerEpoch: -1 }
+      : { errorCode: transactionErrorOf(outcome.error), producerEpoch: -1 }
   },
 
   AddPartitionsToTxn: oneOperation({
     verb: 'kafka-add-partitions',
     serve: handleAddPartitions,
     failed: (error, request) => ({
-      results: withEach(partitionsOf(request), { errorCode: errorOf(error) }),
+      results: withEach(partitionsOf(request), { errorCode: transactionErrorOf(error) }),
     }),
   }),
 
@@ -208,6 +208,6 @@ export const transactionAdapters = {
   EndTxn: oneOperation({
     verb: 'kafka-end-transaction',
     serve: handleEnd,
-    failed: (error) => ({ errorCode: errorOf(error) }),
+    failed: (error) => ({ errorCode: transactionErrorOf(error) }),
   }),
 } satisfies Partial<KafkaAdapters>

@@ -33,6 +33,7 @@ import { InDoubtResolver } from './in-doubt-resolver.ts'
 import { judgeKafkaHold, judgeKafkaRelease, type OpenKafkaTransaction } from './kafka-rules.ts'
 import type { HeldOperation, LedHolds, NodeHolds, Transacted } from './node-holds.ts'
 import { OwnTransactionIds } from './own-transaction-ids.ts'
+import { RecentEnds } from './recent-ends.ts'
 import { ReleaseOrder } from './release-order.ts'
 import { judgeFindTimer } from './timer-rules.ts'
 import { allRefused, batchBytesOf, TransactQueue } from './transact-queue.ts'
@@ -83,6 +84,7 @@ export class HeldService implements LeaderService, LedHolds {
   readonly #order: ReleaseOrder
   readonly #notifier: CommitNotifier
   readonly #resolver: InDoubtResolver
+  readonly #ends: RecentEnds
   /**
    * Transaction commits whose log entries Raft has not committed yet. Participants must not be notified of
    * them before that.
@@ -113,6 +115,7 @@ export class HeldService implements LeaderService, LedHolds {
         this.#releases.add({ id, number })
     })
     this.#resolver = new InDoubtResolver(this, node.others)
+    this.#ends = new RecentEnds(leadership.clock.monotonicMs())
     this.#notifier = new CommitNotifier(leadership, node.others, (ids) => {
       this.#finished.push(...ids)
       this.#answer()
@@ -162,7 +165,7 @@ export class HeldService implements LeaderService, LedHolds {
     const before = this.hold(open.id)
     draft.reserve(batch.byteLength)
     tellTime(draft, this.leadership.clusterTimeMs())
-    const result = judgeKafkaHold(open, batch, draft, config)
+    const result = judgeKafkaHold(open, batch, draft, config, this.#ends)
     draft.seal()
     this.#follow(open.id, before, this.hold(open.id))
     return result
@@ -220,6 +223,7 @@ export class HeldService implements LeaderService, LedHolds {
    */
   tick(): void {
     this.#tidies = this.#needsTidying(0)
+    this.#ends.tick(this.leadership.clock.monotonicMs())
     this.woken()
   }
 
@@ -414,6 +418,11 @@ export class HeldService implements LeaderService, LedHolds {
       return judgeHold(held, { producerGroup, sender, keyHashes }, draft, config)
     }
     if (operation.kind === 'check') return judgeCheck(id, operation.checks, draft)
+    if (
+      operation.kind === 'kafka-release' ||
+      (operation.kind === 'drop' && !('byClient' in operation))
+    )
+      this.#ends.add(id, this.leadership.clock.monotonicMs())
     if (operation.kind === 'drop') return judgeDrop(id, draft)
     const result =
       operation.kind === 'kafka-release'

@@ -14,6 +14,8 @@ import { isOutOfReach } from '../parts/passed-deadlines.ts'
 import type { LedHolds, OtherPartitions } from './node-holds.ts'
 
 const everyMs = 1000
+/** The pause after the coordinator has said that a Kafka transaction is still open. It may stay open for an hour. */
+const prolongedPauseMs = 10_000
 
 export class InDoubtResolver {
   /** The coordinator of each transaction that is undecided at the end of the log. */
@@ -59,12 +61,16 @@ export class InDoubtResolver {
 
   *#ask(coordinator: ShardKey, ids: string[]): Task {
     this.#asked.add(coordinator)
+    let isProlonged = false
     while (ids.length > 0) {
       const queries = ids
         .splice(0, heldLimits.operations)
         .map((id) => ({ kind: 'ask', id }) as const)
       const results = yield* waitFor<readonly TransactResult[]>((done) =>
         this.#others.transact(parseShardKey(coordinator), queries, done),
+      )
+      isProlonged ||= queries.some(
+        ({ id }, at) => results[at] === 'open' && this.#own.hold(id)?.kafka,
       )
       const drops = queries
         .filter((_query, at) => isAborted(required(results[at], 'each operation has a result')))
@@ -75,6 +81,7 @@ export class InDoubtResolver {
       )
       if (typeof first !== 'string') break
     }
+    if (isProlonged) yield* sleep(prolongedPauseMs)
     this.#asked.delete(coordinator)
   }
 }

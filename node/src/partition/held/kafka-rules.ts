@@ -8,6 +8,7 @@ import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
 import { holds } from '../parts/holds.ts'
 import type { CompoundDraft } from './compound-draft.ts'
+import type { RecentEnds } from './recent-ends.ts'
 import {
   fullOf,
   type HoldRefusal,
@@ -21,6 +22,8 @@ import {
 export interface OpenKafkaTransaction {
   readonly id: string
   readonly home: PartitionName
+  /** Set if the transaction is prolonged. It is the monotonic time at which this node asked the coordinator. */
+  readonly lookedUpMs?: number
 }
 
 /**
@@ -28,17 +31,22 @@ export interface OpenKafkaTransaction {
  * the batch gets if nobody else writes to the partition. The caller must have called `draft.reserve` and `tellTime`.
  */
 export function judgeKafkaHold(
-  { id, home }: OpenKafkaTransaction,
+  { id, home, lookedUpMs }: OpenKafkaTransaction,
   batch: Chunks,
   draft: CompoundDraft,
   config: TopicConfig,
+  ends: RecentEnds,
 ): number | HoldRefusal {
   const table = draft.part(holds)
   const hold = table.get(id)
   const isOpen = hold ? !hold.committed && hold.kafka : table.stateOf(id) === 'unknown'
   const leftMs = deadlineOf(id) - table.passed.nowMs
+  const isLate =
+    lookedUpMs === undefined
+      ? leftMs <= 0 || table.passed.has(id)
+      : hold === undefined && ends.mayHaveEnded(id, lookedUpMs)
   // These errors are retriable. The retry asks the coordinator again, which knows how the transaction has ended.
-  if (!isOpen || leftMs <= 0 || table.passed.has(id)) return later(`transaction ${id} has ended`)
+  if (!isOpen || isLate) return later(`transaction ${id} has ended`)
   if (leftMs > limits.deadlineAheadMsMax)
     return later(
       `the deadline is ${leftMs} ms ahead; check the clocks with: quorate cluster status`,

@@ -16,6 +16,7 @@ import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { Resumption } from '../eviction/evictions.ts'
 import type { OpenKafkaTransaction } from '../held/kafka-rules.ts'
 import type { ScheduleAuthor } from '../held/schedule-changes.ts'
+import type { ReplicaProducers } from '../kafka/transaction-reports.ts'
 import type { LogBrowser } from '../reading/log-browser.ts'
 import type { OffsetPosition, OffsetsAnswer } from '../reading/positions.ts'
 import type { LeaderAddress } from '../service/leader-service.ts'
@@ -85,6 +86,8 @@ export type ServedCommand =
 export type PartitionMessage =
   | ServedCommand
   | { readonly type: 'describe'; respond(description: ShardReplicaState): void }
+  /** Lists the producers that this replica knows. It gets undefined if the replica has no usable state. */
+  | { readonly type: 'producers'; respond(found: ReplicaProducers | undefined): void }
   | ReplicaMessage
   | RecoveredMessage
   /** Continues work of this actor that was waiting, usually for a read. */

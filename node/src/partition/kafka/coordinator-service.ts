@@ -178,6 +178,11 @@ export class CoordinatorService implements LeaderService {
     return this.#leadership.machine.part(transactionalIds).get(transactionalId)
   }
 
+  /** Returns true if the applied state lets this open transaction outlast the deadline in its id. */
+  isProlonged(id: string): boolean {
+    return this.#leadership.machine.part(commits).prolongedUntilMs(id) !== undefined
+  }
+
   /** The commits of Kafka transactions that participants have yet to release. */
   get releases(): Pick<HeldService, 'isReleasing' | 'whenReleased'> {
     return this.#held
@@ -289,6 +294,7 @@ export class CoordinatorService implements LeaderService {
       limits: this.#node.evictions.limits,
       // An earlier eviction proves that the cluster has the feature level, even if this node's metadata are behind.
       mayEvict: () => admission.hasLevel(sizeLevel) || admission.part(transactionalIds).hasEvicted,
+      mayProlong: () => admission.hasLevel(sizeLevel),
       evicted: () => {
         this.#node.evictions.counts['transactional-ids'] += 1
         this.#leadership.probe.reached('partition.transactional-id-evicted')

@@ -33,6 +33,7 @@ import {
 import { isOutOfReach } from '../parts/passed-deadlines.ts'
 import { ConnectionMarks } from './connection-marks.ts'
 import type { GroupDirectory } from './group-directory.ts'
+import type { TransactionProgress } from './transaction-reports.ts'
 
 export interface TransactionDirectoryHost {
   /** The stored state. Both parts include every change that was passed to `log`. */
@@ -43,6 +44,8 @@ export interface TransactionDirectoryHost {
   readonly limits: Pick<EvictionLimits, 'kafkaTransactionalIdsMax'>
   /** Returns true if the cluster's feature level allows evictions. */
   mayEvict(): boolean
+  /** Returns true if the cluster's feature level allows a transaction to outlast the deadline in its id. */
+  mayProlong(): boolean
   /** Reports that an idle transactional id has been evicted. */
   evicted(): void
   readonly groups: Pick<GroupDirectory, 'admitPending' | 'adopt'>
@@ -85,8 +88,10 @@ export function identityError(
 
 export class TransactionDirectory {
   readonly #host: TransactionDirectoryHost
-  /** The deadline of each open transaction, by transactional id. */
+  /** The cluster time at which each open transaction times out, by transactional id. */
   readonly #deadlines = new Map<string, number>()
+  /** The transactional id of each open transaction, by the transaction's id. */
+  readonly #names = new Map<string, string>()
   /** For each group, the transactional ids whose open transaction has offsets for it. Invariant: no set is empty. */
   readonly #pending = new Map<string, Set<string>>()
   /** Invariant: each key is a stored transactional id. */
@@ -118,6 +123,35 @@ export class TransactionDirectory {
     )
   }
 
+  /** Returns all transactional ids, and the cluster time at which each open transaction began. */
+  list(): { rows: TransactionalIdRow[]; startTimes: Map<string, number | undefined> } {
+    const rows = [...this.#host.stored.all()]
+    const open = rows.filter((row) => row.open !== undefined)
+    return { rows, startTimes: new Map(open.map((row) => [row.name, this.#startedMs(row)])) }
+  }
+
+  /** Returns a transactional id, and the cluster time at which its open transaction began. */
+  describe(name: string): { row: TransactionalIdRow; startedMs: number | undefined } | undefined {
+    const row = this.#host.stored.get(name)
+    return row && { row, startedMs: this.#startedMs(row) }
+  }
+
+  progressOf(id: string): TransactionProgress {
+    const { stored, commits } = this.#host
+    const name = this.#names.get(id)
+    const row = name === undefined ? undefined : stored.get(name)
+    if (row?.open === undefined)
+      return { id, stage: commits.stateOf(id) === 'committed' ? 'committed' : 'ended' }
+    const { producerId, producerEpoch } = row.state
+    const stage = row.open.offsets.length > 0 ? 'offsets' : 'open'
+    return { id, stage, producer: { producerId, producerEpoch } }
+  }
+
+  #startedMs({ name, state }: TransactionalIdRow): number | undefined {
+    const deadlineMs = this.#deadlines.get(name)
+    return deadlineMs === undefined ? undefined : deadlineMs - state.timeoutMs
+  }
+
   /** Handles InitProducerId. `spareProducerId` must never have been used. */
   init(
     sender: ProducerOnConnection,
@@ -126,7 +160,8 @@ export class TransactionDirectory {
   ): ReleasingOutcome & KafkaProducerId {
     const { transactionalId: name, producerId, producerEpoch } = sender
     const refused = (errorCode: number) => ({ errorCode, producerId: -1, producerEpoch: -1 })
-    if (timeoutMs <= 0 || timeoutMs > heldLimits.timeoutMs)
+    const timeoutMsMax = this.#host.mayProlong() ? limits.kafkaTimeoutMsMax : heldLimits.timeoutMs
+    if (timeoutMs <= 0 || timeoutMs > timeoutMsMax)
       return refused(kafkaErrors.INVALID_TRANSACTION_TIMEOUT)
     const row = this.#current(name)
     // Producer ids start at 1. A starting producer sends -1, or 0 if it is @platformatic/kafka.
@@ -173,9 +208,9 @@ export class TransactionDirectory {
     // Apply backpressure if unreleased commits use too much memory. A commit keeps its list of partitions until all of
     // them have released it, which takes long if one has no quorum.
     if (this.#host.commits.byteLength > limits.kafkaTransactionBytesMax) return tryAgain
-    const id = row.open?.id ?? this.#newId(row.state.timeoutMs)
-    if (id === undefined) return tryAgain
-    return this.#add(row.name, { id, partitions: [...added.values()], offsets: [] })
+    const contents = { partitions: [...added.values()], offsets: [] }
+    if (row.open === undefined) return this.#begin(row, contents)
+    return this.#add(row.name, { id: row.open.id, ...contents })
   }
 
   /** Handles TxnOffsetCommit. It stores all of the offsets or none. */
@@ -335,29 +370,55 @@ export class TransactionDirectory {
   }
 
   #isOver(id: string, nowMs: number): boolean {
-    return isOutOfReach(id, nowMs) || this.#host.commits.stateOf(id) !== 'open'
+    const { commits } = this.#host
+    const untilMs = commits.prolongedUntilMs(id)
+    if (untilMs === undefined) return isOutOfReach(id, nowMs) || commits.stateOf(id) !== 'open'
+    // A time that is too far ahead comes from a wrong clock, and would keep the transaction open until then.
+    return untilMs <= nowMs || untilMs - nowMs > 2 * limits.kafkaTimeoutMsMax
+  }
+
+  /**
+   * Opens a transaction. Partitions remember its outcome until the deadline in its id, so a distant deadline would fill
+   * their tables. A transaction with a long timeout therefore gets a near deadline, and is prolonged beyond it.
+   */
+  #begin({ name, state }: TransactionalIdRow, contents: Omit<TransactionContents, 'id'>): number {
+    const host = this.#host
+    const { timeoutMs } = state
+    // A very long timeout proves that the cluster has the feature level, even if this node's metadata are behind.
+    const mayProlong = host.mayProlong() || timeoutMs > heldLimits.timeoutMs
+    const aheadMs = mayProlong ? Math.min(timeoutMs, limits.kafkaDeadlineMsMax) : timeoutMs
+    const id = this.#newId(aheadMs)
+    if (id === undefined) return tryAgain
+    const untilMs = host.commits.passed.nowMs + timeoutMs
+    const prolongs: HeldChange[] = aheadMs < timeoutMs ? [{ kind: 'prolong', id, untilMs }] : []
+    return this.#add(name, { id, ...contents }, prolongs)
   }
 
   /**
    * Returns the id of a new transaction, or undefined if none can be opened at the moment. That happens if the table of
    * recent outcomes is full, or if the clock has gone back and the new deadline counts as passed.
    */
-  #newId(timeoutMs: number): string | undefined {
+  #newId(aheadMs: number): string | undefined {
     const { commits } = this.#host
     if (commits.remembered + this.#deadlines.size >= limits.recentTransactionsMax) return undefined
-    const id = transactionId(commits.passed.nowMs + timeoutMs, this.#host.draw)
+    const id = transactionId(commits.passed.nowMs + aheadMs, this.#host.draw)
     return commits.stateOf(id) === 'open' ? id : undefined
   }
 
-  #add(name: string, contents: TransactionContents): number {
+  #add(name: string, contents: TransactionContents, first: readonly HeldChange[] = []): number {
     const refusal = this.#makeRoom(name, 0, stringBytes(name) + contentsBytes(contents))
-    if (refusal === NONE) this.#logContents(name, contents)
+    if (refusal === NONE) this.#logContents(name, contents, first)
     return refusal
   }
 
-  #logContents(name: string, contents: TransactionContents): void {
+  /** Logs an addition to a transaction, in one entry with the changes `first`. */
+  #logContents(
+    name: string,
+    contents: TransactionContents,
+    first: readonly HeldChange[] = [],
+  ): void {
     this.#host.log(
-      [{ kind: 'transactional-id', change: { kind: 'add', name, contents } }],
+      [...first, { kind: 'transactional-id', change: { kind: 'add', name, contents } }],
       stringBytes(name) + contentsBytes(contents),
     )
     this.#index(name, contents)
@@ -396,6 +457,7 @@ export class TransactionDirectory {
 
   #unindex(name: string, open: TransactionContents | undefined): void {
     this.#deadlines.delete(name)
+    if (open !== undefined) this.#names.delete(open.id)
     for (const { group } of open?.offsets ?? []) {
       const names = this.#pending.get(group)
       if (names?.delete(name) && names.size === 0) this.#pending.delete(group)
@@ -403,8 +465,10 @@ export class TransactionDirectory {
   }
 
   #index(name: string, { id, offsets }: TransactionContents): void {
-    this.#deadlines.set(name, deadlineOf(id))
-    this.#dueMs = Math.min(this.#dueMs, deadlineOf(id))
+    const deadlineMs = this.#host.commits.prolongedUntilMs(id) ?? deadlineOf(id)
+    this.#deadlines.set(name, deadlineMs)
+    this.#names.set(id, name)
+    this.#dueMs = Math.min(this.#dueMs, deadlineMs)
     for (const { group } of offsets)
       this.#pending.set(group, (this.#pending.get(group) ?? new Set<string>()).add(name))
   }

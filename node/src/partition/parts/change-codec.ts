@@ -25,6 +25,7 @@
 //          | 35 keep                                                              ; timestamped-keep (keep-change.ts)
 //          | (36 | 37) producer:uint64 epoch:uint16 accepted:uint32
 //            count:uint16 *records:uint32                                         ; evict-producer, restore-producer
+//          | 38 id until:uint64                                                   ; prolong
 //   name   = 0:uint8 number:uint64 | 1:uint8 id part:uint8 | 2:uint8 id part:uint32
 //   batch  = length:uint32 crc:uint32 records:uint32
 //   place  = index:uint64 position:uint32 length:uint32 crc:uint32
@@ -109,6 +110,7 @@ const kinds = [
   'timestamped-keep',
   'evict-producer',
   'restore-producer',
+  'prolong',
 ] as const
 
 export function changeBatch(bytes: Chunks): ChangeBatch {
@@ -179,6 +181,7 @@ function writeNamed(fields: FieldWriter, change: Extract<HeldChange, { id: strin
   else if (change.kind === 'check') writeChecks(fields, change.checks)
   else if (change.kind === 'decide') fields.uint8(change.commits ? 1 : 0)
   else if (change.kind === 'commit') fields.list(change.others, writePartitionName)
+  else if (change.kind === 'prolong') fields.uint64(change.untilMs)
   else if (change.kind === 'hold') {
     fields.uint8(change.number)
     fields.uint8(change.parts)
@@ -345,6 +348,7 @@ function readOfKafka(
 ): HeldChange | undefined {
   if (kind === 'kafka') return { kind, change: readKafkaChange(fields) }
   if (kind === 'transactional-id') return { kind, change: readTransactionalIdChange(fields) }
+  if (kind === 'prolong') return { kind, id: fields.hex128(), untilMs: fields.uint64() }
   if (kind !== 'kafka-hold' && kind !== 'kafka-empty') return undefined
   const [id, home] = [fields.hex128(), readPartitionName(fields)]
   if (kind === 'kafka-empty') return { kind, id, home }

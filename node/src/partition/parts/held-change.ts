@@ -213,6 +213,11 @@ export type HeldChange =
     }
   /** Records the commit of a Kafka transaction at a participant that holds no batch of it. */
   | { readonly kind: 'kafka-empty'; readonly id: string; readonly home: PartitionName }
+  /**
+   * Keeps a Kafka transaction open at its coordinator beyond the deadline in its id, until it is committed or refused.
+   * `untilMs` is the cluster time at which it times out. This change needs `sizeLevel`.
+   */
+  | { readonly kind: 'prolong'; readonly id: string; readonly untilMs: number }
   /** Moves a producer from the producer table to the evicted producers. This change and the next need `sizeLevel`. */
   | ({ readonly kind: 'evict-producer' } & ProducerPosition)
   /** Moves an evicted producer back to the producer table. */

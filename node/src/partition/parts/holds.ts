@@ -133,7 +133,7 @@ export const holds: PartKind<Holds> = {
 
 const unasked: Checks = { count: 0, timeMs: 0, unanswered: false, lastError: '' }
 
-class Holds extends TabledPart<'order' | 'heldBytes'> {
+export class Holds extends TabledPart<'order' | 'heldBytes'> {
   readonly #held = this.table(holdFormat)
   /** The decisions of transactions that no longer hold any batch. */
   readonly #decided = this.table(decisionFormat)
@@ -300,8 +300,8 @@ class Holds extends TabledPart<'order' | 'heldBytes'> {
   #holdForKafka(change: HeldChange & { kind: 'kafka-hold' }, step: ChangeStep): string | undefined {
     const { id, home, batch } = change
     const before = this.get(id)
-    const hasEnded = before?.committed || this.#decided.get(id) || this.passed.has(id)
-    if (hasEnded) return `hold of ${id}, which is decided or past its deadline`
+    // The deadline may have passed, because the transaction may be prolonged.
+    if (before?.committed || this.#decided.get(id)) return `hold of ${id}, which is decided`
     if (before && !before.kafka) return `${id} is not a Kafka transaction`
     const share = before?.kafka ?? { firstIndex: step.index, batches: 0, records: 0, released: 0 }
     const number = share.batches

@@ -59,6 +59,15 @@ export interface ProducerState {
   readonly window: readonly RememberedBatch[]
 }
 
+/** A producer as Kafka's DescribeProducers shows it. */
+export interface ProducerSummary {
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly lastSequence: number
+  /** The log time of the last append. */
+  readonly lastTimestamp: number
+}
+
 /** What is known about a producer that is not in the table, because it has been evicted. */
 export interface EvictedProducer {
   readonly position: ProducerPosition
@@ -157,6 +166,21 @@ export class ProducerTable implements Part<number> {
     if (row === undefined || this.#isExpired(row.value, appendTimeMs)) return undefined
     const position = positionOf(row.key, row.value)
     return { position, silentMs: this.#silentMs(row.value, appendTimeMs) }
+  }
+
+  /** Returns the producers that have not expired at this log time. */
+  summaries(appendTimeMs: number): ProducerSummary[] {
+    const summaries: ProducerSummary[] = []
+    for (const { key: producerId, value: state } of this.#table.freeze()) {
+      if (this.#isExpired(state, appendTimeMs)) continue
+      summaries.push({
+        producerId,
+        producerEpoch: state.epoch,
+        lastSequence: (state.accepted - 1) % sequenceModulus,
+        lastTimestamp: state.lastAppendTimeMs + this.#jumpsMs,
+      })
+    }
+    return summaries
   }
 
   /** Returns the position of a producer that has expired, but has not been removed from the table yet. */

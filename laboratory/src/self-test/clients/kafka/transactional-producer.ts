@@ -88,6 +88,7 @@ export class SimulatedTransactionalProducer {
     const status = yield* this.#fill(attempt)
     if (this.#happens('stall', this.#plan.stallPerMille / 4))
       yield* sleep(this.#plan.timeoutMs - 50 + client.draw('stall-for', 100))
+    else if (this.#plan.endPauseMs) yield* sleep(client.draw('end-pause', this.#plan.endPauseMs))
     const committed = status === 'NONE' && !this.#happens('abort', this.#plan.abortPerMille)
     attempt.state = committed ? 'committing' : 'aborted'
     const ended = yield* this.#untilAnswered(client, function* (connection) {

@@ -21,7 +21,7 @@ export const brokerEndpoints = 1
 export const clusterMessages = {
   ListOffsets: {
     key: 2,
-    versions: { min: 1, max: 7, flexible: 6 },
+    versions: { min: 1, max: 11, flexible: 6 },
     request: struct({
       replicaId: int32.or(-1),
       isolationLevel: int8.since(2),
@@ -33,6 +33,7 @@ export const clusterMessages = {
           timestamp: int64,
         }),
       }),
+      timeoutMs: int32.since(10),
     }),
     response: struct({
       throttleTimeMs: int32.since(2),

@@ -66,4 +66,65 @@ export const transactionMessages = {
     }),
     response: struct({ throttleTimeMs: int32.or(0), topics: partitionErrors }),
   },
+  DescribeProducers: {
+    key: 61,
+    versions: { min: 0, max: 0, flexible: 0 },
+    request: struct({ topics: structs({ name: string, partitionIndexes: array(int32) }) }),
+    response: struct({
+      throttleTimeMs: int32.or(0),
+      topics: structs({
+        name: string,
+        partitions: structs({
+          partitionIndex: int32,
+          errorCode: int16,
+          errorMessage: string.orNull(),
+          activeProducers: structs({
+            producerId: int64,
+            producerEpoch: int32,
+            lastSequence: int32.or(-1),
+            lastTimestamp: int64,
+            coordinatorEpoch: int32.or(-1),
+            currentTxnStartOffset: int64.or(-1),
+          }),
+        }),
+      }),
+    }),
+  },
+  DescribeTransactions: {
+    key: 65,
+    versions: { min: 0, max: 0, flexible: 0 },
+    request: struct({ transactionalIds: array(string) }),
+    response: struct({
+      throttleTimeMs: int32.or(0),
+      transactionStates: structs({
+        errorCode: int16,
+        transactionalId: string,
+        transactionState: string,
+        transactionTimeoutMs: int32.or(0),
+        transactionStartTimeMs: int64.or(-1),
+        producerId: int64.or(-1),
+        producerEpoch: int16.or(-1),
+        topics: structs({ topic: string, partitions: array(int32) }),
+      }),
+    }),
+  },
+  ListTransactions: {
+    key: 66,
+    versions: { min: 0, max: 1, flexible: 0 },
+    request: struct({
+      stateFilters: array(string),
+      producerIdFilters: array(int64),
+      durationFilter: int64.or(-1).since(1),
+    }),
+    response: struct({
+      throttleTimeMs: int32.or(0),
+      errorCode: int16,
+      unknownStateFilters: array(string),
+      transactionStates: structs({
+        transactionalId: string,
+        producerId: int64,
+        transactionState: string,
+      }),
+    }),
+  },
 }
