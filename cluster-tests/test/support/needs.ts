@@ -48,6 +48,9 @@ export const kubernetesValidatePython = resolve(
 /** The folder with Compose, Kubernetes and the files of a minimal Debian. */
 export const containerPrograms = resolve(import.meta.dirname, '../../../.cache/containers')
 
+/** The jars of Flink and its Kafka connector. */
+export const flinkLibraries = resolve(import.meta.dirname, '../../../.cache/flink/libs')
+
 const runtimes = resolve(import.meta.dirname, '../../../.cache/runtimes/node_modules')
 /** The programs besides the pinned Node under which the client must work. */
 export const runtimeCommands = {
@@ -100,6 +103,10 @@ const prerequisites = {
     isMet: () => pathOf('java') !== undefined && isKafkaInstalled(),
     advice:
       'Apache Kafka is not installed. Install Java 17, Maven and Go, then run .ci/install kafka.',
+  },
+  flink: {
+    isMet: () => existsSync(flinkLibraries),
+    advice: 'Flink is not installed. Install Java 17 and Maven, then run .ci/install applications.',
   },
   javac: {
     isMet: () => pathOf('javac') !== undefined,
