@@ -2,6 +2,7 @@
 // of the OpenTelemetry Collector shows brokers, topics and lag. It has no metric for sizes, so kafka-log-dirs.sh shows those.
 import { readFileSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { TopicDescription } from '@quorate/protocol'
 import { LocalNode, PlannedCluster, quorateScript, runCommand } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { runKafkaTool } from '../../../src/kafka/apache-kafka.ts'
@@ -31,6 +32,17 @@ async function quorate(command: string): Promise<string> {
 
 function passwordOf(user: string): string {
   return JSON.parse(readFileSync(join(cluster.folder, `${user}.json`), 'utf8')).password
+}
+
+/** Returns the sizes that quorate itself reports, under keys such as `n1 orders-0`. */
+async function replicaSizes(): Promise<Map<string, number>> {
+  const topic: TopicDescription = JSON.parse(await quorate('topic describe orders -o json'))
+  const rows = topic.partitionStates.flatMap(({ partition, replicas }) =>
+    replicas
+      .filter((replica) => replica.role !== 'unreachable')
+      .map(({ node, sizeBytes }) => [`${node} orders-${partition}`, sizeBytes] as const),
+  )
+  return new Map(rows)
 }
 
 interface OtlpPoint {
@@ -94,18 +106,20 @@ describe('a user with the role monitor', needs('kafka', 'kafka-clients', 'opente
       `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=${login}\n`,
     )
     const args = ['--bootstrap-server', brokers, '--command-config', file, '--describe']
+    const before = await replicaSizes()
     const { stdout, stderr } = await runKafkaTool('LogDirsCommand', args)
     expect(stdout, stderr).toContain('"brokers"')
     const shown = JSON.parse(stdout.slice(stdout.indexOf('{'))).brokers
-    const { partitionStates } = JSON.parse(await quorate('topic describe orders -o json'))
+    // An election adds a log entry at any time, so the sizes are compared with those before and after.
+    const after = await replicaSizes()
     expect(shown).toHaveLength(3)
     for (const { broker, logDirs } of shown) {
       const { id, data } = cluster.nodes[broker - 1]!
       expect(logDirs).toMatchObject([{ logDir: data, error: null }])
       expect(logDirs[0].partitions).toHaveLength(partitions)
       for (const { partition, size } of logDirs[0].partitions) {
-        const { replicas } = partitionStates[partition.replace('orders-', '')]
-        expect(replicas).toContainEqual(expect.objectContaining({ node: id, sizeBytes: size }))
+        expect(size).toBeGreaterThanOrEqual(before.get(`${id} ${partition}`)!)
+        expect(size).toBeLessThanOrEqual(after.get(`${id} ${partition}`)!)
         expect(size).toBeGreaterThan(1000)
       }
     }

@@ -1,5 +1,5 @@
-// Runs a Spring Boot application with a @KafkaListener while the group coordinator is killed, and checks that it
-// handles every record.
+// Runs a Spring Boot application with a @KafkaListener and the consumer protocol of KIP-848 while the group coordinator
+// is killed, and checks that it handles every record.
 import { delimiter, resolve } from 'node:path'
 import { type LocalNode, PlannedCluster, runCommand } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -8,6 +8,7 @@ import { brokersOf, KafkaInspector } from '../../support/kafka/admin.ts'
 import { springLibraries } from '../../support/kafka/applications.ts'
 import { javaTimeoutMs, startJava, untilJava } from '../../support/kafka/java-program.ts'
 import { numbered, writeTopic } from '../../support/kafka/kcat.ts'
+import { WireConnection } from '../../support/kafka/wire-connection.ts'
 import { needs } from '../../support/needs.ts'
 
 const group = 'billing'
@@ -35,13 +36,20 @@ async function startApplication(): Promise<LocalNode> {
     `--spring.kafka.listener.concurrency=${listeners}`,
     `--spring.kafka.consumer.group-id=${group}`,
     '--spring.kafka.consumer.auto-offset-reset=earliest',
-    '--spring.kafka.consumer.properties.group.protocol=classic',
+    '--spring.kafka.consumer.properties.group.protocol=consumer',
   ])
 }
 
-async function memberIds(): Promise<string[]> {
-  const { state, memberIds } = await inspector.group(group)
-  return state === 'Stable' ? memberIds.sort() : []
+/** Returns the members of the group if it is stable. ConsumerGroupDescribe knows no group of the classic protocol. */
+async function stableMembers() {
+  const connection = await WireConnection.open(await inspector.coordinator(group))
+  const request = { groupIds: [group], includeAuthorizedOperations: false }
+  const { groupState, members } = (await connection.request('ConsumerGroupDescribe', request))
+    .groups[0]!
+  if (groupState !== 'Stable') return []
+  return members
+    .map(({ memberId, memberEpoch, assignment }) => ({ memberId, memberEpoch, assignment }))
+    .sort((one, other) => one.memberId.localeCompare(other.memberId))
 }
 
 describe('a Spring Boot application', needs('spring', 'kafka-clients', 'javac'), () => {
@@ -53,16 +61,16 @@ describe('a Spring Boot application', needs('spring', 'kafka-clients', 'javac'),
   }, 180_000)
   afterAll(() => cluster?.stop(), 60_000)
 
-  test('handles every record, and keeps its members, while the coordinator is killed', {
+  test('handles every record, without a rebalance, while the coordinator is killed', {
     timeout: 600_000,
   }, async () => {
     const application = await startApplication()
     const until = <Value>(what: string, condition: () => Promise<Value> | Value) =>
-      untilJava([application], what, condition, 100)
+      untilJava([application], what, condition, 250)
     const handled = () => new Set(application.events().map(({ value }) => value))
     const members = await until('all listeners have joined', async () => {
-      const ids = await memberIds()
-      return ids.length === listeners && ids
+      const found = await stableMembers()
+      return found.length === listeners && found
     })
     const { host, port } = await inspector.coordinator(group)
     const coordinator = cluster.nodes.find(({ kafka }) => kafka === `${host}:${port}`)!
@@ -89,6 +97,6 @@ describe('a Spring Boot application', needs('spring', 'kafka-clients', 'javac'),
       return (await inspector.committedSum(group)) === sent.length
     })
     expect(handled()).toEqual(new Set(sent))
-    expect(await memberIds()).toEqual(members)
+    expect(await stableMembers()).toEqual(members)
   })
 })
