@@ -15,6 +15,12 @@ export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 /** The window for entries from disk grows by this fraction of the acknowledged bytes, so it doubles in 11 round trips. */
 const windowGrowth = 1 / 16
 
+/**
+ * A probe is repeated this much later for every 2 MiB that it has. Copies of a large entry would otherwise fill the link
+ * faster than the peer can answer the first.
+ */
+const [slowStepMs, slowStepBytes] = [200, 2 * 1024 * 1024]
+
 export class Progress {
   readonly id: ReplicaId
   state: ProgressState = 'probe'
@@ -63,7 +69,7 @@ export class Progress {
   paused = false
   /**
    * When replication last made progress: the peer acknowledged more, or the leader sent something
-   * while nothing was in flight. It is used to detect lost messages.
+   * while nothing was in flight. It is used to detect lost messages. After a large probe, it lies in the future.
    */
   movedMs: number
   /** The snapshot being sent to the peer. It is set if and only if `state` is `snapshot`. */
@@ -119,7 +125,7 @@ export class Progress {
   sent(lastIndex: number, sizeBytes: number, nowMs: number): void {
     if (this.state === 'probe') {
       this.paused = true
-      this.movedMs = nowMs
+      this.movedMs = nowMs + slowStepMs * Math.floor(sizeBytes / slowStepBytes)
       return
     }
     if (this.sizes.length === 0) this.movedMs = nowMs

@@ -77,6 +77,17 @@ describe('a peer whose log differs', () => {
     expect(progress(solo, 2)).toMatchObject({ state: 'replicate', match: 5, next: 6 })
   })
 
+  test('gets a large entry again only after it has had time to receive the first copy', () => {
+    const solo = new Solo({ log: [1] })
+    solo.becomeLeader()
+    expect(appends(solo.propose('x'.repeat(4 * 2 ** 20)), 2)).toEqual([[2, 1]])
+    const afterBeat = (): [number, number][] => {
+      solo.tick(100)
+      return appends(solo.receive(2, heartbeatReply(solo.raft.term)), 2)
+    }
+    expect(Array.from({ length: 5 }, afterBeat)).toEqual([[], [], [], [], [[2, 1]]])
+  })
+
   test('names a term, and all that the leader has of later terms is skipped at once', () => {
     const solo = new Solo({ log: [1, 1, 3, 3, 3, 3, 3] })
     solo.becomeLeader()
