@@ -52,6 +52,14 @@ test('a spare WAL file is synced in steps while it is filled', () => {
   expect(Math.max(...syncs)).toBe(2 * mib)
 })
 
+test('an entry that exceeds the size of WAL files gets a larger file, and survives a power cut', () => {
+  const node = new TestNode('oversized', { ...roomy, walFileBytes: 64 * kib }).open()
+  const entries = [100, 900 * kib, 200 * kib, 100].flatMap((sizeBytes) =>
+    node.append([sizeBytes], 1),
+  )
+  expect(hashes(node.crash('power').open().readAll())).toEqual(hashes(entries))
+})
+
 describe('entries move before their WAL file is full', () => {
   test('once a log has 2 MiB of them, without a read from the WAL', () => {
     const node = new TestNode('early', roomy).open()

@@ -53,6 +53,8 @@ const zeros = new Uint8Array(fillPieceBytes)
  * WAL's writes until the disk had stored all of it.
  */
 const fillSyncBytes = 8 * fillPieceBytes
+const hurriedFillBytes = 4 * fillSyncBytes
+const hurriedFill = new Array<Uint8Array>(hurriedFillBytes / fillPieceBytes).fill(zeros)
 /** The maximum number of unneeded WAL files that are kept for reuse. Any others are deleted. */
 const recycledMax = 2
 
@@ -245,19 +247,24 @@ export class WalPool {
       this.#finish(spare, path, file)
       return
     }
-    const piece = zeros.subarray(0, Math.min(left, fillPieceBytes))
-    const end = position + piece.byteLength
+    // Each write takes a turn of the event loop. On a busy node, small ones would let the current file fill up first.
+    const isHurried = !this.#hasTime && left >= hurriedFillBytes
+    const pieces = isHurried ? hurriedFill : [zeros.subarray(0, Math.min(left, fillPieceBytes))]
+    const end = position + (isHurried ? hurriedFillBytes : Math.min(left, fillPieceBytes))
     const next = (error: DiskError | undefined): void => {
       if (error === undefined) this.#fill(spare, path, file, end)
       else this.#preparationFailed(error, path, file)
     }
-    file.write([piece], position, (error) => {
-      // Once the current file is half full, the spare is needed soon, and waiting for more fsyncs could stall the WAL.
-      const hasTime = this.current.remainingBytes * 2 > this.current.sizeBytes
+    file.write(pieces, position, (error) => {
       const endsStep = (end - blockBytes) % fillSyncBytes === 0
-      if (error === undefined && hasTime && endsStep) file.sync(next)
+      if (error === undefined && this.#hasTime && endsStep) file.sync(next)
       else next(error)
     })
+  }
+
+  /** False once the current file is half full. The spare is then needed soon, and waiting for fsyncs could stall the WAL. */
+  get #hasTime(): boolean {
+    return this.current.remainingBytes * 2 > this.current.sizeBytes
   }
 
   /**
