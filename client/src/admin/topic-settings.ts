@@ -79,7 +79,7 @@ export interface TopicSettings {
   /** How old a record must be before compaction may remove it. Default: 0. */
   readonly minCompactionLag?: Duration
   /**
-   * The size of the largest batch that the topic accepts, up to `'17MiB'`. Raise it to send records of more than
+   * The size in bytes of the largest batch that the topic accepts, up to 17 MiB. Raise it to send records of more than
    * 960 KiB. A record takes about 100 bytes more than its key, value and headers. A lower value than the default of
    * 1,048,588 bytes applies only to Kafka producers.
    */

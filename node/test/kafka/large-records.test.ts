@@ -71,7 +71,7 @@ test('a reader that cannot carry a large record gets an error in its place, and 
     expect(next().text).toBe('c')
   }))
 
-test('the session of an older client fails at a large record, which stays undelivered', () => {
+test('the consumer of an older client is refused at a large record, which stays undelivered', () => {
   const rig = new GroupRig({}, { kafka: true, topic: { maxMessageBytes: 2 * mib } })
   const batch = kafkaBatch(['a', large('b'), 'c'].map((value) => ({ key: 'k', value })))
   new KafkaTestClient(rig.cluster).produce('jobs', chunksOf(batch))
@@ -79,6 +79,9 @@ test('the session of an older client fails at a large record, which stays undeli
   const first = member.take()
   expect(first.map(({ record }) => record.offset)).toEqual([0])
   member.settle(first)
-  expect(() => member.take()).toThrow('QUORATE_UNSUPPORTED')
+  expect(member.take()).toEqual([])
+  expect(member.renew().refused).toMatchObject([
+    { code: 'QUORATE_UNSUPPORTED', detail: expect.stringContaining('offset 1 of partition 0') },
+  ])
   expect(rig.state).toMatchObject({ lag: 2, leased: 0 })
 })

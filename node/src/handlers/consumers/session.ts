@@ -18,7 +18,10 @@ type Context = Authorizing
 function handleSession(context: Context, request: ApiRequest<'session'>): undefined {
   const asked = request.body
   const refused = asked.members.flatMap((member) => {
-    const error = missingRight(context, request, member) ?? obstacleOf(context, member)
+    const error =
+      missingRight(context, request, member) ??
+      obstacleOf(context, member) ??
+      context.groups.sessions.refusalOf(asked.session, member.member)
     return error ? [{ member: member.member, code: error.code, detail: error.detail ?? '' }] : []
   })
   const numbers = new Set(refused.map(({ member }) => member))
@@ -77,8 +80,7 @@ function obstacleOf(context: Context, member: SessionMember): QuorateError | und
 function handleTake({ groups }: Context, request: ApiRequest<'take'>): undefined {
   const asked = request.body
   groups.sessions.get(asked.session).take(asked, request.caller, (payload) => {
-    if (payload instanceof QuorateError) request.fail(payload)
-    else if (payload !== undefined) request.respond(payload)
+    if (payload !== undefined) request.respond(payload)
     else request.fail(groups.sessions.has(asked.session) ? otherConnection() : sessionEnded())
   })
 }

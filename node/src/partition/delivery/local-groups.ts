@@ -47,7 +47,7 @@ export interface LocalGroups {
   silentOf(groupId: number): { readonly process: string; readonly silentMs: number } | undefined
   readonly sessions: Pick<
     Sessions,
-    'renew' | 'get' | 'has' | 'callerOf' | 'groupOf' | 'acknowledge'
+    'renew' | 'get' | 'has' | 'callerOf' | 'groupOf' | 'refusalOf' | 'acknowledge'
   >
   readonly plain: PlainConsumers
   readonly rates: Pick<NodeRates, 'lend'>

@@ -5,7 +5,6 @@
 import {
   type Chunks,
   type DeliveryFields,
-  type QuorateError,
   type RunName,
   TakeReplyWriter,
   type WalkedBatch,
@@ -17,7 +16,7 @@ import type { Leases } from '../leases/leases.ts'
 export interface Take {
   readonly untilMs: number
   /** Answers the request. `reply` is undefined if the session no longer uses the request's connection. */
-  respond(reply: Chunks | QuorateError | undefined): void
+  respond(reply: Chunks | undefined): void
 }
 
 /** Records of one partition that follow each other in an answer, and have consecutive tokens and offsets. */
@@ -104,14 +103,6 @@ export class OpenTakes {
   /** Answers the requests whose wait ends by this time, even if there are no records for them. */
   endUntil(monotonicMs: number): void {
     while (this.#takes.some(({ untilMs }) => untilMs <= monotonicMs)) this.#answer()
-  }
-
-  /** Fails the requests that are still pending once all partitions have handed out their records. */
-  failSoon(error: QuorateError): void {
-    this.#soon(() => {
-      if (this.#filling !== undefined) this.#answer()
-      for (const take of this.#takes.splice(0)) take.respond(error)
-    })
   }
 
   /** Ends all pending requests, because their connection is gone. */

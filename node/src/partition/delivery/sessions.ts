@@ -75,6 +75,11 @@ export class Sessions {
     return this.#byId.get(id)?.groupOf(member)
   }
 
+  /** Returns why delivery cannot serve this member of a session, if it cannot. */
+  refusalOf(id: string, member: number): QuorateError | undefined {
+    return this.#byId.get(id)?.refusalOf(member)
+  }
+
   /** Acknowledges a record as part of a transaction. The ack is written in the same log entry as the commit. */
   acknowledge(coordinator: ShardId, ack: TransactionAck): SettlementResult {
     return this.#byId.get(ack.session)?.acknowledge(coordinator, ack) ?? 'lost'
@@ -191,8 +196,13 @@ class Session implements Recipient {
     return (this.#caller?.clientLevel ?? 0) >= sizeLevel
   }
 
-  refuseLarge(record: LargeRecord): void {
-    this.#takes.failSoon(largeRecordError(record, 'upgrade the client to receive it'))
+  /** An older client would repeat a failed `take` without a word, whereas it reports a member that is refused. */
+  refuseLarge(record: LargeRecord, member: Member): void {
+    member.refusal ??= largeRecordError(record, 'upgrade the client to receive it')
+  }
+
+  refusalOf(member: number): QuorateError | undefined {
+    return this.#members.get(member)?.refusal
   }
 
   deliver(leases: Leases, fields: DeliveryFields, records: WalkedBatch, offset: number): void {

@@ -8,6 +8,7 @@ import {
   type LoopReport,
   type MemberReport,
   murmur2,
+  type QuorateError,
   type RunName,
   type SessionMember,
   type WalkedBatch,
@@ -41,8 +42,8 @@ export interface Recipient {
   makeRoom(byteLength: number): boolean
   /** False if the client cannot receive a record of more than `maxLetterBatchBytes`. */
   readonly takesLarge: boolean
-  /** Fails the requests that this round of delivery leaves unanswered, because the group waits for a large record. */
-  refuseLarge(record: LargeRecord): void
+  /** Tells the client that the member's group waits for a large record, which the client cannot receive. */
+  refuseLarge(record: LargeRecord, member: Member): void
   deliver(leases: Leases, fields: DeliveryFields, records: WalkedBatch, offset: number): void
   runsEnded(through: RunName): void
 }
@@ -71,6 +72,8 @@ export class Member {
   reservedUntilMs = 0
   /** The hot key to which this member's only handler was last dedicated. */
   hotKey: HotKey | undefined
+  /** The error with which the next reply to the member's session ends its consumer. */
+  refusal: QuorateError | undefined
   #inFlight = 0
   #bytesInFlight = 0
   #isolated = false
@@ -205,7 +208,7 @@ export class Takers {
   forLarge(record: LargeRecord): Member[] {
     const takesLarge = ({ recipient }: Member): boolean => recipient.takesLarge
     if (!this.#members.some(takesLarge))
-      for (const { recipient } of this.withRoom) recipient.refuseLarge(record)
+      for (const member of this.withRoom) member.recipient.refuseLarge(record, member)
     return this.withRoom.filter(takesLarge)
   }
 
