@@ -557,12 +557,13 @@ export class Admin {
 
   /**
    * Returns the dead letters of a group that match the filter, newest first, each with its error and
-   * value. `limit` is 100 by default. Fails while a partition has no leader.
+   * value. `limit` is 100 by default. Fails while a partition has no leader. After 64 MiB of records above 1 MiB, further
+   * big records are marked `large` and have no key, headers or value. Get each of those by its id, with `ids`.
    */
   async listDeadLetters(
     group: string,
     options: DeadLetterSelector & CallSettings & { readonly limit?: number } = {},
-  ): Promise<readonly DeadLetter[]> {
+  ): Promise<readonly (DeadLetter & { readonly large?: true })[]> {
     return listDeadLetters(this.#core, group, options)
   }
 

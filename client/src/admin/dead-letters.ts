@@ -1,5 +1,6 @@
 // Lists, replays and deletes the dead letters of a group. The nodes answer in pages, and the caller
 // gets the whole result.
+
 import {
   type DeadLetter,
   type DeadLetterFilter,
@@ -10,7 +11,7 @@ import {
   QuorateError,
   type TakeDeadLetters,
 } from '@quorate/protocol'
-import { hasErrorLine } from '@quorate/protocol/private'
+import { hasErrorLine, maxStoredBatchBytes } from '@quorate/protocol/private'
 import {
   flag,
   groupName,
@@ -54,17 +55,21 @@ const filter = {
   until: 'exact',
 } as const
 
+/** One listing stops loading content once it has this much from records above 1 MiB. */
+const largeContentBytesMax = 64 * 1024 * 1024
+
 export async function listDeadLetters(
   core: ClientCore,
   group: string,
   options: DeadLetterSelector & CallSettings & { readonly limit?: number },
-): Promise<readonly DeadLetter[]> {
+): Promise<readonly (DeadLetter & { readonly large?: true })[]> {
   const request = { verb: 'dlq-list', group: groupName(group) } as const
   checkOptions('listDeadLetters', options, { ...callSettings, ...filter, limit: true })
   const wanted = filterOf(options)
   const limit = wholeNumber('limit', options.limit ?? 100, 1)
   const leftMs = timeLeft(core, options)
-  const letters: DeadLetter[] = []
+  const letters: (DeadLetter & { readonly large?: true })[] = []
+  let largeBytes = 0
   let after: string | undefined
   do {
     const body = { ...wanted, after, limit: limit - letters.length }
@@ -72,10 +77,14 @@ export async function listDeadLetters(
     const page = await adminCall(core, { ...request, body }, timed)
     for (const { large, copyOffset, ...letter } of page.deadLetters) {
       if (!passesNewerFilters(letter, wanted)) continue
-      const whole = large
-        ? await withContent(core, letter, copyOffset, leftMs(), options.signal)
-        : letter
-      if (whole !== undefined) letters.push(whole)
+      if (!large) letters.push(letter)
+      else if (largeBytes >= largeContentBytesMax) letters.push({ ...letter, large })
+      else {
+        const loaded = await withContent(core, letter, copyOffset, leftMs(), options.signal)
+        if (loaded === undefined) continue
+        letters.push(loaded.letter)
+        if (loaded.sizeBytes > maxStoredBatchBytes) largeBytes += loaded.sizeBytes
+      }
     }
     after = page.next
   } while (after !== undefined && letters.length < limit)
@@ -102,7 +111,7 @@ async function withContent(
   copyOffset: number | undefined,
   timeoutMs: number,
   signal: AbortSignal | undefined,
-): Promise<DeadLetter | undefined> {
+): Promise<{ readonly letter: DeadLetter; readonly sizeBytes: number } | undefined> {
   const { host } = core.environment
   const { id, partition, offset, timestampMs } = letter
   const hasMoved = copyOffset !== undefined
@@ -122,7 +131,11 @@ async function withContent(
     if (record === undefined) return undefined
     const { keyBytes: key, value, rawHeaders: headers } = record
     const stored = { offset, timestampMs, key, value, headers }
-    return { ...letter, ...deadLetterContent(hasMoved ? decodeLetterCopy(stored).record : stored) }
+    const content = deadLetterContent(hasMoved ? decodeLetterCopy(stored).record : stored)
+    return {
+      letter: { ...letter, ...content },
+      sizeBytes: (key?.length ?? 0) + (value?.length ?? 0),
+    }
   } catch (error) {
     if (error instanceof QuorateError && error.code === 'QUORATE_OFFSET_OUT_OF_RANGE')
       return undefined

@@ -97,3 +97,18 @@ test('a backup carries a record of 16 MiB', async () => {
   const records = await Array.fromAsync(client.stream(scans, { until: 'end' }))
   expect(records.map((record) => value.equals(record.value))).toEqual([false, true, false])
 })
+
+test('a listing of dead letters loads only the first 64 MiB of large records', async () => {
+  const cluster = await clusterWithLargeRecord()
+  await using client = await cluster.connect()
+  for (let count = 0; count < 5; count += 1) await client.producer().send(scans, value)
+  const options = { group: 'g', retry: { attempts: 1 }, onError: () => {} }
+  await client.consume(scans, options, () => Promise.reject(new Error('unreadable scan')))
+  const moved = async () => (await client.admin.offsets('$dlq.g', { at: 'latest' }))[0].offset
+  await expect.poll(moved, { timeout: 60_000 }).toBe(8)
+  const letters = await client.admin.listDeadLetters('g', { timeout: '1m' })
+  const ids = letters.filter(({ large }) => large).map(({ id }) => id)
+  expect([letters.length, ids.length]).toEqual([8, 2])
+  for (const { valueBase64 } of await client.admin.listDeadLetters('g', { ids, timeout: '1m' }))
+    expect(value.equals(Buffer.from(valueBase64!, 'base64'))).toBe(true)
+})

@@ -51,7 +51,7 @@ type JsonRequests = {
   >
 } & {
   alter: Omit<RequestOf<'alter'>, 'partitions' | 'force' | 'keepData'>
-  route: Omit<RequestOf<'route'>, 'partition'>
+  route: Omit<RequestOf<'route'>, 'partition' | 'batchBytes'>
 }
 
 const spelled = (schema: JsonSchema) =>
