@@ -55,6 +55,7 @@ jobs:
           - sim-mistakes
           - sim-kafka
           - sim-streams
+          - sim-consumers
           - sim-zones
           - sim-backup
     env:

@@ -7,6 +7,7 @@ import { accessMutants } from './access-mutants.ts'
 import { backupMutants } from './backup-mutants.ts'
 import { combinedMutants } from './combined-mutants.ts'
 import { compactionMutants } from './compaction-mutants.ts'
+import { consumerProtocolMutants } from './consumer-protocol-mutants.ts'
 import { fabricMutants } from './fabric-mutants.ts'
 import { groupMutants } from './group-mutants.ts'
 import { growthMutants } from './growth-mutants.ts'
@@ -36,6 +37,7 @@ export const mutants: readonly Mutant[] = [
   ...backupMutants,
   ...kafkaMutants,
   ...kafkaTransactionMutants,
+  ...consumerProtocolMutants,
   ...growthMutants,
   ...compactionMutants,
 ]

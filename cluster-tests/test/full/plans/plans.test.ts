@@ -50,6 +50,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-kafka': { plansMin: 17, plansMax: 49 },
   // These seeds draw each scene, and then build on plans of `sim-kafka`.
   'sim-streams': { plansMin: 10, plansMax: 30 },
+  // These seeds draw each of the seven scenes, and then add large records to other plans. Seed 21 sends 16 MiB.
+  'sim-consumers': { plansMin: 14, plansMax: 40, chosenSeeds: [21] },
 }
 /**
  * How many plans the full tier runs at least, for the kinds whose floors only the long tier checks. Both tiers run the
@@ -71,6 +73,7 @@ const firstPlans: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-zones': 2,
   'sim-kafka': 8,
   'sim-streams': 6,
+  'sim-consumers': 1,
 }
 const countedMin = 160
 const zeroAcksMax = 0.01
@@ -181,6 +184,27 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
       ...['raft.leader-elected', 'snapshot.installed', 'storage.repaired'],
     ]),
     'kafka keeps of transactional records': 0,
+  }),
+  'sim-consumers': ({ runs }) => ({
+    'kafka converged groups': runs,
+    ...atLeastOnce('kafka', [
+      ...['revocations of consumers', 'leaves of static consumers', 'transactions of consumers'],
+      ...[
+        'deploys of the consumer protocol',
+        'deploys of the classic protocol',
+        'lost memberships',
+      ],
+      ...['failovers without a rebalance', 'OffsetCommit STALE_MEMBER_EPOCH'],
+      ...[
+        'ConsumerGroupHeartbeat UNRELEASED_INSTANCE_ID',
+        'ConsumerGroupHeartbeat UNSUPPORTED_VERSION',
+      ],
+    ]),
+    ...atLeastOnce('large', [
+      ...['native sends acked', 'native transactions acked', 'compressed sends acked'],
+      ...['Kafka sends acked', 'Kafka transactions acked', 'sends of 16 MiB acked'],
+      ...['handled by the group', 'dead letters replayed', 'survivors of compaction'],
+    ]),
   }),
   'sim-mixed': () => ({ 'users changes with unconfirmed nodes': 0 }),
   'sim-membership': () => ({

@@ -24,6 +24,7 @@ import { type EntryFacts, factsOf } from '../../simulator/checkers/commit-histor
 
 export interface ImageRecord {
   readonly offset: number
+  readonly key: string | undefined
   readonly value: string
   readonly appendTimeMs: number
   readonly hasTtl: boolean
@@ -87,8 +88,12 @@ function survivorsIn(entry: LogEntry): ImageRecord[] {
 }
 
 function recordsOfBatch(batch: Chunks, appendTimeMs: number): ImageRecord[] {
-  return decodeBatch(batch).map(({ offset, value, headers }) => {
+  return decodeBatch(batch).map(({ offset, key, value, headers }) => {
     const hasTtl = headers.some(({ key }) => key === 'q-expires-at')
-    return { offset, value: decoder.decode(value ?? undefined), appendTimeMs, hasTtl }
+    const texts = {
+      key: key === null ? undefined : decoder.decode(key),
+      value: decoder.decode(value ?? undefined),
+    }
+    return { offset, ...texts, appendTimeMs, hasTtl }
   })
 }

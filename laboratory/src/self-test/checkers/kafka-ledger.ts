@@ -4,10 +4,18 @@
 // - All members of a generation get their shares of the same assignment.
 // - No membership from before a restore is valid after it.
 // - A failover neither evicts a member nor starts a rebalance.
+// owner-ledger.ts and consumer-ledger.ts have the rules for owners and for the consumer protocol.
 // A request without a definite answer may take effect at any later time, or never. Each method that is called at the
 // start of a request returns the function that judges the response.
 
 import type { KafkaMembership } from '@quorate/protocol/private'
+import { ConsumerProtocolLedger } from './consumer-ledger.ts'
+import { KafkaOwnerLedger } from './owner-ledger.ts'
+
+/** A membership in either protocol. In the consumer protocol, `generationId` is the member's epoch. */
+export interface SimulatedMembership extends KafkaMembership {
+  readonly protocol?: 'consumer'
+}
 
 /** What the leader of a generation assigns to one member. */
 export interface KafkaShare {
@@ -47,6 +55,9 @@ export function isMembershipError(status: string): boolean {
   return membershipErrors.some((error) => error === status)
 }
 
+/** The outcomes, apart from `membershipErrors`, after which a commit must not take effect. */
+const refusals: readonly string[] = ['STALE_MEMBER_EPOCH', 'an abort']
+
 /** A coordinator's clock may run fast, so a session is only certain to last for this fraction of its timeout. */
 const certainFraction = 0.8
 
@@ -54,10 +65,12 @@ const nameOf = ({ memberId, generationId }: KafkaMembership): string =>
   `${memberId} of generation ${generationId}`
 
 export class KafkaGroupLedger {
-  /** The memberships that SyncGroup has confirmed, oldest first. */
-  readonly memberships: KafkaMembership[] = []
+  /** The memberships that SyncGroup or ConsumerGroupHeartbeat has confirmed, oldest first. */
+  readonly memberships: SimulatedMembership[] = []
+  readonly owners: KafkaOwnerLedger
+  readonly consumers: ConsumerProtocolLedger
   /** The memberships from before a restore. The restored cluster must refuse all of them. */
-  readonly lost: readonly KafkaMembership[]
+  lost: readonly SimulatedMembership[]
   readonly #nowMs: () => number
   readonly #report: (violation: string) => void
   readonly #sessionMs: number
@@ -86,12 +99,14 @@ export class KafkaGroupLedger {
     sessionMs: number,
     nowMs: () => number,
     report: (violation: string) => void,
-    lost: readonly KafkaMembership[] = [],
+    lost: readonly SimulatedMembership[] = [],
   ) {
     this.#sessionMs = certainFraction * sessionMs
     this.#nowMs = nowMs
     this.#report = report
     this.lost = lost
+    this.owners = new KafkaOwnerLedger(this.#sessionMs, nowMs, report)
+    this.consumers = new ConsumerProtocolLedger(this.owners, report)
   }
 
   /**
@@ -102,11 +117,12 @@ export class KafkaGroupLedger {
     return this.#floorsMs.size > 0
   }
 
-  /** Returns why a membership can never be valid again, or undefined if it may still be valid. */
-  fenceOf(membership: KafkaMembership): string | undefined {
+  /** Returns why a membership can never commit for a partition again, or undefined if it may still do so. */
+  fenceOf(membership: SimulatedMembership, partition: number): string | undefined {
     const { memberId, groupInstanceId, generationId } = membership
     if (generationId < 0) return undefined
     if (this.#isLost(membership)) return 'a restore'
+    if (membership.protocol === 'consumer') return this.consumers.fenceOf(membership, partition)
     const latest = Math.max(...this.#assignments.keys())
     if (latest > generationId) return `generation ${latest}`
     const joinedMs = this.#joins.get(memberId)?.answeredMs ?? Infinity
@@ -135,6 +151,8 @@ export class KafkaGroupLedger {
   synced(membership: KafkaMembership, share: KafkaShare | undefined): void {
     const { memberId, groupInstanceId, generationId } = membership
     this.memberships.push(membership)
+    // A member waits with an empty assignment while members of the consumer protocol have the partitions.
+    if (share === undefined && this.consumers.isUsed) return
     if (share?.owner !== (groupInstanceId ?? memberId)) {
       this.#report(`${nameOf(membership)} gets the share of ${share?.owner ?? 'nobody'}`)
       return
@@ -144,35 +162,49 @@ export class KafkaGroupLedger {
     this.#assignments.set(generationId, share.assignment)
   }
 
-  /** Checks the response to a heartbeat. The member must have completed SyncGroup, and must not have left. */
+  /** Records that a member of the consumer protocol has joined, or has been given another epoch. */
+  gotEpoch(membership: SimulatedMembership): void {
+    this.memberships.push(membership)
+    // The member keeps its id when it joins a restored cluster, so it may pass through the same epochs again.
+    this.lost = this.lost.filter(({ memberId }) => memberId !== membership.memberId)
+  }
+
+  /** Checks the response to a heartbeat of either protocol, if the membership is from before a restore. */
+  heartbeatAfterRestore(membership: KafkaMembership, status: string): void {
+    if (this.#isLost(membership) && (status === 'NONE' || status === 'REBALANCE_IN_PROGRESS'))
+      this.#report(`${nameOf(membership)} is valid after a restore`)
+  }
+
+  /** Checks the response to a classic heartbeat. The member must have completed SyncGroup, and must not have left. */
   heartbeat(membership: KafkaMembership, status: string): void {
     const name = nameOf(membership)
     const isRebalancing = status === 'REBALANCE_IN_PROGRESS'
-    if (this.#isLost(membership)) {
-      if (status === 'NONE' || isRebalancing) this.#report(`${name} is valid after a restore`)
-      return
-    }
+    this.heartbeatAfterRestore(membership, status)
+    if (this.#isLost(membership)) return
     const sessionStartMs = this.#nowMs() - this.#sessionMs
     const joinedMs = this.#joins.get(membership.memberId)?.sentMs ?? 0
     if (status === 'UNKNOWN_MEMBER_ID' && joinedMs > sessionStartMs)
       this.#report(`${name} is evicted before its session can have ended`)
     const isSettled =
-      this.#rebalanceCauses === 0 && this.#latestGeneration === membership.generationId
+      this.#rebalanceCauses === 0 &&
+      !this.consumers.isUsed &&
+      this.#latestGeneration === membership.generationId
     if (isRebalancing && isSettled && this.#firstJoinMs > sessionStartMs)
       this.#report(`${name} must rebalance although no member has joined or left`)
   }
 
   committing(
-    membership: KafkaMembership,
+    membership: SimulatedMembership,
     partition: number,
     { offset, metadata }: KafkaCommitted,
   ): (status: string) => void {
-    const fence = this.fenceOf(membership)
+    const fence = this.fenceOf(membership, partition)
     const objection = fence && `${nameOf(membership)} is fenced by ${fence}`
     const commit = { offset, sentMs: this.#nowMs(), confirmedMs: Infinity, objection }
     this.#commits.set(`${partition} ${metadata}`, commit)
     return (status) => {
-      if (isMembershipError(status)) commit.objection ??= `it was refused with ${status}`
+      if (isMembershipError(status) || refusals.includes(status))
+        commit.objection ??= `it was refused with ${status}`
       if (status === 'NONE' || commit.confirmedMs < Infinity) this.#confirm(partition, commit)
     }
   }

@@ -51,6 +51,9 @@ interface LoggedCommit {
   attempt?: KafkaAttempt
 }
 
+/** The names of the groups whose offsets are the numbers of attempts end with this text. */
+export const attemptGroupSuffix = ' offsets'
+
 const decoder = new TextDecoder()
 
 export class KafkaTransactionLedger {
@@ -141,6 +144,7 @@ export class KafkaTransactionLedger {
       else if (change.kind === 'kafka-hold') this.#held(change.id, change.batch)
       else if (change.kind === 'release') this.#released(shard.partition, change)
       else if (commit && change.kind === 'kafka' && change.change.kind === 'offsets') {
+        if (!change.change.group.endsWith(attemptGroupSuffix)) continue
         for (const { offset } of change.change.offsets) {
           this.#join(commit, this.attempts[offset]!)
           this.attempts[offset]!.isOffsetCommitted = true

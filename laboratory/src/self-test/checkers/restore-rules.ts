@@ -221,9 +221,13 @@ function checkRecords(
   const all = [...was.records, ...is.records]
   const known = new Map(all.map(({ offset, value }) => [offset, value]))
   const start = is.machine.readableFrom
-  const missed = all.find(
-    ({ offset, value }) => offset >= start && offset < end && values.get(offset) !== value,
-  )
+  const compacts = topicOption(was.topic.config, 'cleanupPolicy') !== 'delete'
+  const isRemoved = ({ offset, key }: ImageRecord): boolean =>
+    compacts && key !== undefined && all.some((later) => later.key === key && later.offset > offset)
+  const missed = all.find((record) => {
+    const { offset, value } = record
+    return offset >= start && offset < end && values.get(offset) !== value && !isRemoved(record)
+  })
   const invented = [...values].find(([offset, value]) => known.get(offset) !== value)
   count('records read', values.size)
   if (missed !== undefined) return [`a reader does not receive ${was.name}/${missed.offset}`]

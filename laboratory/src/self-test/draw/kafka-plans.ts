@@ -85,7 +85,7 @@ function scene(kafka: Partial<PlanKafka>, steps: Step[], rest: Partial<Plan> = {
 }
 
 /** Applies a fault to each node in turn, so that it hits the coordinator at least once. */
-function inTurn(fault: FaultName, forMs: number): Step[] {
+export function inTurn(fault: FaultName, forMs: number): Step[] {
   return [0, 1, 2].map((node) => at(1_800 + 1_100 * node, fault, forMs, `node:${node}`))
 }
 

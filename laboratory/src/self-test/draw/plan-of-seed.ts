@@ -9,12 +9,14 @@ import type { PlanUsers } from '../../simulator/plan/plan-users.ts'
 import { backupSceneOf, withBackups } from './backup-plans.ts'
 import { planArbitrary } from './basic-plans.ts'
 import { combinedPlans } from './combined-plans.ts'
+import { consumerSceneOf, withConsumerProtocol } from './consumer-plans.ts'
 import { damagePlans } from './damage-plans.ts'
 import { withDrawnEvictions } from './eviction-plans.ts'
 import { overFabric } from './fabric-plans.ts'
 import { groupPlans } from './group-plans.ts'
 import { heldPlans } from './held-plans.ts'
 import { kafkaSceneOf, kindsUnderKafka, withKafka } from './kafka-plans.ts'
+import { withLargeRecords } from './large-plans.ts'
 import { longPlans } from './long-plans.ts'
 import { membershipPlans } from './membership-plans.ts'
 import { mistakePlans } from './mistake-plans.ts'
@@ -35,7 +37,13 @@ import { zonePlans } from './zone-plans.ts'
 type Drawing = fc.Arbitrary<Plan> | ((seed: number) => fc.Arbitrary<Plan>)
 
 /** The kinds whose plans build on those of other kinds. */
-type Overlay = 'sim-fabric' | 'sim-timers' | 'sim-backup' | 'sim-kafka' | 'sim-streams'
+type Overlay =
+  | 'sim-fabric'
+  | 'sim-timers'
+  | 'sim-backup'
+  | 'sim-kafka'
+  | 'sim-streams'
+  | 'sim-consumers'
 
 const drawings: Readonly<Record<Exclude<PlanKind, Overlay>, Drawing>> = {
   sim: planArbitrary,
@@ -101,6 +109,10 @@ function drawnPlan(seed: number, kind: PlanKind = 'sim'): Plan {
   if (kind === 'sim-streams') {
     const kafkaPlan = (): Plan => drawnPlan(seed + seedsApart, 'sim-kafka')
     return draw(streamsPlans(seed, kafkaPlan), seed)
+  }
+  if (kind === 'sim-consumers') {
+    const base = (): Plan => planInTurn(seed, ['sim-kafka', 'sim-streams'])
+    return consumerSceneOf(seed) ?? draw(withConsumerProtocol(base()).chain(withLargeRecords), seed)
   }
   const drawing = drawings[kind]
   const drawn = draw(typeof drawing === 'function' ? drawing(seed) : drawing, seed)

@@ -31,7 +31,7 @@ const smallTables: Readonly<Record<TableName, SmallTable>> = {
   // Groups size their dead letters and forwarded records by this limit, and the checkers expect them whole.
   heldBytesMax: {
     sizes: [1_000, 3_000],
-    isUsed: (plan) => mayRefuseTransactions(plan) && !hasGroups(plan),
+    isUsed: (plan) => mayRefuseTransactions(plan) && !hasGroups(plan) && !plan.large,
   },
   openTransactionsMax: { sizes: [1, 3], isUsed: mayRefuseTransactions },
   recentTransactionsMax: { sizes: [10, 30], isUsed: mayRefuseTransactions },

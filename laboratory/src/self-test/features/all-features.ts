@@ -8,6 +8,7 @@ import { groupFeature } from './group-traffic.ts'
 import { growthFeature } from './growth-traffic.ts'
 import { heldFeature } from './held-traffic.ts'
 import { kafkaFeature } from './kafka-run.ts'
+import { largeFeature } from './large-traffic.ts'
 import { mistakeFeature } from './mistake-run.ts'
 import { remadeTopicFeature } from './remade-topics.ts'
 import { timerFeature } from './timer-traffic.ts'
@@ -30,6 +31,7 @@ export const allFeatures: FeatureList = {
     growthFeature,
     compactionFeature,
     zoneFeature,
+    largeFeature,
     backupFeature,
     searchFeature,
     topicChurnFeature,

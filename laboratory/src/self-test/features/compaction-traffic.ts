@@ -239,7 +239,7 @@ export class CompactionTraffic implements FeatureHooks {
   }
 }
 
-function hasTrueClocks({ settings, steps }: Plan): boolean {
+export function hasTrueClocks({ settings, steps }: Plan): boolean {
   return (
     settings.calendarSpeed === undefined && !steps.some(({ fault }) => fault.endsWith('-clock'))
   )

@@ -2,6 +2,8 @@
 // the same history as the native traffic. In a restored cluster, it is compared with the logs.
 
 import { tokenVerifier } from '@quorate/node/access/verifiers'
+import type { NodeOptions } from '@quorate/node/config/node-environment'
+import { sizeLevel } from '@quorate/node/limits/level'
 import { kafkaGroups } from '@quorate/node/partition/parts/kafka-groups'
 import { shardKey } from '@quorate/node/storage/log/log-entry'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
@@ -11,6 +13,7 @@ import type { PolledRecord } from '../../simulator/history/event.ts'
 import { topicName } from '../../simulator/plan/plan.ts'
 import { compactedTopicName } from '../../simulator/plan/plan-compaction.ts'
 import { type PlanKafka, transactionTopic } from '../../simulator/plan/plan-kafka.ts'
+import { largeTopic } from '../../simulator/plan/plan-large.ts'
 import type { BackupImage } from '../checkers/backup-image.ts'
 import type { Observed, ObservedRestore } from '../checkers/restore-rules.ts'
 import {
@@ -48,6 +51,10 @@ export class KafkaRun implements FeatureHooks {
   readonly #workload: Workload
   /** Starts the absent nodes if `$kafka` reports that it waits for one of them, and returns whether it did. */
   readonly #unblock: () => boolean
+  readonly #finishUpgrade: () => boolean
+  /** The positions of the nodes whose process is limited to the feature level before the consumer protocol. */
+  readonly #oldNodes = new Set<number>()
+  #hasStarted = false
   readonly #traffic: KafkaTraffic
   readonly #transactions: KafkaTransactionTraffic | undefined
   /** Commits new transactions in the latest restored cluster, if its backup has their topic. */
@@ -57,7 +64,11 @@ export class KafkaRun implements FeatureHooks {
   /** The time by which all delayed requests have been sent. */
   #quietAtMs = 0
 
-  constructor({ cluster, workload, startNodesFor }: FeatureContext, plan: PlanKafka) {
+  constructor(
+    { cluster, workload, startNodesFor, finishUpgrade }: FeatureContext,
+    plan: PlanKafka,
+  ) {
+    this.#finishUpgrade = finishUpgrade
     this.witness = cluster.witness(KafkaWitness)
     const count = (what: string): void => {
       this.#tally[what] = (this.#tally[what] ?? 0) + 1
@@ -71,6 +82,13 @@ export class KafkaRun implements FeatureHooks {
       new KafkaTransactionTraffic(this.#stage, plan.transactions, workload.reader)
   }
 
+  nodeOptions(number: number): Partial<NodeOptions> {
+    const isOld = this.#stage.cluster.plan.consumerProtocol?.upgrades === 1 && !this.#hasStarted
+    if (isOld) this.#oldNodes.add(number)
+    else this.#oldNodes.delete(number)
+    return isOld ? { levelMax: sizeLevel - 1 } : {}
+  }
+
   /** Adds the clients' user if the plan has users, and waits until the door serves. Returns false if that fails. */
   prepare(): boolean {
     const { cluster } = this.#stage
@@ -80,6 +98,7 @@ export class KafkaRun implements FeatureHooks {
   }
 
   start(): void {
+    this.#hasStarted = true
     const { clients, restartListeners } = this.#workload
     for (const traffic of [this.#traffic, this.#transactions]) {
       for (const native of clients) traffic?.startIn(native, clients)
@@ -100,6 +119,7 @@ export class KafkaRun implements FeatureHooks {
   /** Checks that the clients of the healed cluster finish their work, and disconnects them. */
   #finish(): boolean {
     const { cluster, plan } = this.#stage
+    if (cluster.plan.consumerProtocol && !this.witness.hasReached(sizeLevel)) this.#upgrade()
     this.#traffic.sendLast()
     this.#traffic.awaitReaders()
     this.#traffic.awaitGroups(0, this.#unblock)
@@ -175,6 +195,16 @@ export class KafkaRun implements FeatureHooks {
     return [...misread, ...(this.#transactions?.checkRestored({ before, committed }) ?? [])]
   }
 
+  /** Restarts the nodes that keep the cluster below the feature level of the consumer protocol. */
+  #upgrade(): void {
+    this.#finishUpgrade()
+    for (const number of [...this.#oldNodes]) {
+      const node = this.#stage.cluster.nodes[number]!
+      node.crash('kill')
+      node.start()
+    }
+  }
+
   #addUser(): boolean {
     const grant = [
       { right: 'produce', on: topicName },
@@ -185,6 +215,8 @@ export class KafkaRun implements FeatureHooks {
       grant.push({ right, on: 'kafka-*' })
     for (const right of this.#stage.cluster.plan.compaction ? ['consume', 'manage'] : [])
       grant.push({ right, on: compactedTopicName })
+    for (const right of this.#stage.cluster.plan.large ? ['produce', 'consume'] : [])
+      grant.push({ right, on: largeTopic.name })
     const { name, token } = kafkaUser
     const body = { name, create: true, grant, credential: tokenVerifier(token) }
     const options = { deadlineMs: addUserMs, repeatable: true }

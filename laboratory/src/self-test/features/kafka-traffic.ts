@@ -5,6 +5,7 @@
 import { sleep, type Task, waitFor } from '@quorate/node/scheduling/task'
 import { apiSubject, type GroupDescribeReply } from '@quorate/protocol'
 import { backoffMs, type KafkaStage, SimulatedKafkaClient } from '../clients/kafka/client.ts'
+import { DeployedKafkaMember, RollingDeploys } from '../clients/kafka/deployed-member.ts'
 import { groupStyles, SimulatedKafkaGroup } from '../clients/kafka/group.ts'
 import { SimulatedKafkaMember } from '../clients/kafka/member.ts'
 import { producerStyles, SimulatedKafkaProducer } from '../clients/kafka/producer.ts'
@@ -27,6 +28,8 @@ export class KafkaTraffic {
   readonly #running = new Map<string, { client: SimulatedKafkaClient; resume: Resumer }>()
   readonly #producers = new Map<string, SimulatedKafkaProducer>()
   readonly #readers = new Map<string, ReadonlyMap<number, FetchPosition>>()
+  /** The group that uses the consumer protocol, if the fault plan has one. It is in `groups` too. */
+  readonly #consumers: { group: SimulatedKafkaGroup; deploys: RollingDeploys } | undefined
   #stage: KafkaStage
   /** The process of the auditor. No fault crashes it. */
   #process: SimulatedClient
@@ -51,6 +54,20 @@ export class KafkaTraffic {
       this.groups.push(group)
       this.#add(`${style}-member`, plan[`${style}Members`], (client) => {
         const member = new SimulatedKafkaMember(client, group)
+        member.resume(client)
+        return (next) => member.resume(next)
+      })
+    }
+    const { consumerProtocol } = stage.cluster.plan
+    if (consumerProtocol === undefined) return
+    const group = new SimulatedKafkaGroup(stage, 'eager', 'consumer')
+    const deploys = new RollingDeploys(consumerProtocol)
+    this.#consumers = { group, deploys }
+    this.groups.push(group)
+    for (let place = 0; place < consumerProtocol.members; place += 1) {
+      this.#starters.set(`kafka-consumer-member-${place + 1}`, (client) => {
+        const member = new DeployedKafkaMember(group, deploys, place)
+        member.resume(client)
         return (next) => member.resume(next)
       })
     }
@@ -109,6 +126,7 @@ export class KafkaTraffic {
    */
   awaitGroups(commitLag: number, unblock?: () => boolean): void {
     for (const group of this.groups) group.commitLag = commitLag
+    this.#awaitConvergence(unblock)
     for (const group of this.groups) this.#awaitFinished(() => this.#uncommitted(group), unblock)
   }
 
@@ -152,11 +170,12 @@ export class KafkaTraffic {
         yield* listOffset(client, yield* client.connect(address), partition!, 'latest')
       for (const group of this.groups) {
         const { ledger } = group
-        const fenced = ledger.memberships.filter((each) => ledger.fenceOf(each) !== undefined)
+        const fenced = ledger.memberships.filter((each) => ledger.fenceOf(each, 0) !== undefined)
         const zombie = fenced.at(-1 - client.draw('zombie', 3))
         if (zombie !== undefined) yield* group.commit(client, zombie, [[0, 0]])
         yield* group.fetchOffsets(client)
       }
+      if (this.#consumers) yield* this.#consumers.group.describeConsumers(client)
     }
   }
 
@@ -166,8 +185,7 @@ export class KafkaTraffic {
     for (const group of this.groups) {
       while ((yield* group.fetchOffsets(auditor)).size === 0) yield* sleep(backoffMs)
       for (const membership of group.ledger.lost) {
-        yield* group.heartbeat(auditor, membership)
-        yield* group.commit(auditor, membership, [[0, 0]])
+        yield* group.tryLost(auditor, membership)
         this.#stage.count('lost memberships')
       }
     }
@@ -201,6 +219,20 @@ export class KafkaTraffic {
       }
     }
     return undefined
+  }
+
+  /** Waits until the group of the consumer protocol has converged, unless its last deploy makes it a classic group. */
+  #awaitConvergence(unblock?: () => boolean): void {
+    if (this.#consumers === undefined || this.#consumers.deploys.endsClassic) return
+    const [{ group, deploys }, auditor] = [this.#consumers, this.#auditor]
+    this.#awaitFinished(function* () {
+      const described = yield* group.describeConsumers(auditor)
+      const reason = described
+        ? group.ledger.consumers.unconverged(described, deploys.plan.members, auditor.partitions)
+        : 'it cannot be described'
+      if (reason === undefined) auditor.stage.count('converged groups')
+      return reason && `group ${group.name} does not converge: ${reason}`
+    }, unblock)
   }
 
   /** Describes the first partition with an unexpected committed offset, or an unexpected lag in `group describe`. */

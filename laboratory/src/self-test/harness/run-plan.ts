@@ -49,7 +49,7 @@ export function runPlan(plan: Plan, trace?: Trace): RunResult {
 }
 
 export function runWithFeatures(plan: Plan, features: FeatureList, trace?: Trace): RunResult {
-  const tables = new TableLimits(plan.tables)
+  const tables = new TableLimits(plan)
   try {
     return new Run(plan, features, tables, trace).run()
   } finally {

@@ -38,6 +38,11 @@ export class KafkaWitness implements ClusterWitness {
     return this.#groupIds.has(groupId)
   }
 
+  /** Returns whether any node knows that the cluster has reached a feature level. */
+  hasReached(level: number): boolean {
+    return [...this.#nodes.values()].some(({ cluster }) => cluster.level.has(level))
+  }
+
   /** Returns true if `key` is the shard key of `$kafka`. */
   isCoordinatorShard(key: string): boolean {
     return [...this.#nodes.values()].some((context) => {

@@ -10,6 +10,7 @@ import { fewer, type Piece } from './fewer.ts'
 import type { Plan, PlanSettings, Step, WorkloadSettings } from './plan.ts'
 import { tameBackup } from './plan-backup.ts'
 import { tameCompaction } from './plan-compaction.ts'
+import { tameConsumerProtocol } from './plan-consumer-protocol.ts'
 import { tameGroup } from './plan-consumers.ts'
 import { tameFabric } from './plan-fabric.ts'
 import {
@@ -21,6 +22,7 @@ import {
 } from './plan-features.ts'
 import { tameGrowth } from './plan-growth.ts'
 import { tameKafka } from './plan-kafka.ts'
+import { tameLarge } from './plan-large.ts'
 import { limitNames, type PlanLimitName } from './plan-limits.ts'
 import {
   appends,
@@ -198,6 +200,8 @@ function inSection<
     | 'fabric'
     | 'growth'
     | 'compaction'
+    | 'consumerProtocol'
+    | 'large'
     | 'kafka',
 >(section: Name, tame: Partial<NonNullable<Plan[Name]>>): ((plan: Plan) => Plan)[] {
   return Object.entries(tame).map(
@@ -237,8 +241,11 @@ const combinedTamings: readonly ((plan: Plan) => Plan)[] = [
 
 /** Each function resets one setting of a plan to its simplest value. */
 const tamings: readonly ((plan: Plan) => Plan)[] = [
+  ({ large: _, ...plan }) => plan,
+  ...inSection('large', tameLarge),
   ...inSection('backup', tameBackup),
   ...inSection('kafka', tameKafka),
+  ...inSection('consumerProtocol', tameConsumerProtocol),
   ...inSection('growth', tameGrowth),
   ...inSection('compaction', tameCompaction),
   ...inSection('mistake', tameMistake),

@@ -10,12 +10,14 @@ import { checked, type ErrorStyle } from './checked.ts'
 import { faultNames, faultTable, isDetail } from './fault-table.ts'
 import { backupFields, losses, type PlanBackup } from './plan-backup.ts'
 import { compactionFields, type PlanCompaction } from './plan-compaction.ts'
+import { consumerProtocolFields, type PlanConsumerProtocol } from './plan-consumer-protocol.ts'
 import { groupSchema, groupsMax } from './plan-consumers.ts'
 import { evictionFields, type PlanEvictions } from './plan-evictions.ts'
 import { fabricFields, type PlanFabric } from './plan-fabric.ts'
 import { combinedSchema } from './plan-features.ts'
 import { growthFields, type PlanGrowth } from './plan-growth.ts'
 import { kafkaFields, type PlanKafka } from './plan-kafka.ts'
+import { largeFields, type PlanLarge } from './plan-large.ts'
 import { limitFields, type PlanLimits } from './plan-limits.ts'
 import { mistakeFields, type PlanMistake } from './plan-mistake.ts'
 import { heldFields, type PlanHeld } from './plan-senders.ts'
@@ -168,10 +170,14 @@ const planFields = {
   timers: s.optional(section<PlanTimers>(timerFields)),
   /** Kafka clients that use the topic beside the native ones. Defaults to none. */
   kafka: s.optional(section<PlanKafka>(kafkaFields)),
+  /** A Kafka group that uses the consumer protocol of KIP-848. It needs `kafka`. Defaults to none. */
+  consumerProtocol: s.optional(section<PlanConsumerProtocol>(consumerProtocolFields)),
   /** A topic that gains partitions while it is used. It needs `kafka`. Defaults to none. */
   growth: s.optional(section<PlanGrowth>(growthFields)),
   /** A compacted topic with its own clients. It needs `kafka`. Defaults to none. */
   compaction: s.optional(section<PlanCompaction>(compactionFields)),
+  /** A topic with records of more than 1 MiB, and its own clients. It needs `kafka`. Defaults to none. */
+  large: s.optional(section<PlanLarge>(largeFields)),
   /** Backups, the loss of a majority, and restores onto new clusters. Defaults to none. */
   backup: s.optional(section<PlanBackup>(backupFields)),
   /** Makes nodes and clients reach each other through a simulated NATS cluster. By default they connect directly. */
@@ -249,10 +255,14 @@ function sectionsProblem(plan: Plan): string | undefined {
     return '"timers.relay" cannot be used with "groups" or "combined", because it creates its own group'
   if (plan.kafka && (plan.fabric || combined?.upgradeAtMs))
     return '"kafka" cannot be used with "fabric" or "combined.upgradeAtMs"'
+  if (plan.consumerProtocol && !plan.kafka)
+    return '"consumerProtocol" needs "kafka", which has the timing of its members'
   if (plan.growth && !plan.kafka)
     return '"growth" needs "kafka", which waits for the feature level that adding partitions requires'
   if (plan.compaction && !plan.kafka)
     return '"compaction" needs "kafka", which has the settings of its Kafka reader'
+  if (plan.large && !plan.kafka)
+    return '"large" needs "kafka", which has the settings of its Kafka clients'
   if (backup && backup.loss !== losses.none && nodes === 1)
     return '"backup.loss" needs 3 or 5 nodes, so that one of them survives'
   // The checks need a second node, and compare the records on its disk before and after the mistake.

@@ -29,7 +29,9 @@ export class BrokerConnection {
   /** The frames that are held back by a delay. It is undefined while there is no delay. */
   #delayed: Chunks[] | undefined
   #link: Link | undefined
-  #received = Buffer.alloc(0)
+  /** The bytes that belong to no complete response yet. They are joined only when `#neededBytes` have arrived. */
+  #received: { pieces: Uint8Array[]; byteLength: number } = { pieces: [], byteLength: 0 }
+  #neededBytes = lengthBytes
   #requests = 0
   #isClosed = false
 
@@ -99,13 +101,16 @@ export class BrokerConnection {
   }
 
   #receive(chunk: Uint8Array): void {
-    const byteLength = this.#received.length + chunk.length
-    this.#received = Buffer.from(joinChunks({ pieces: [this.#received, chunk], byteLength }))
-    while (!this.#isClosed && this.#received.length >= lengthBytes) {
-      const end = lengthBytes + this.#received.readInt32BE(0)
-      if (this.#received.length < end) return
-      const frame = this.#received.subarray(lengthBytes, end)
-      this.#received = this.#received.subarray(end)
+    this.#received.pieces.push(chunk)
+    this.#received.byteLength += chunk.length
+    if (this.#received.byteLength < this.#neededBytes) return
+    let rest = Buffer.from(joinChunks(this.#received))
+    for (;;) {
+      this.#neededBytes = lengthBytes + (rest.length < lengthBytes ? 0 : rest.readInt32BE(0))
+      this.#received = { pieces: [rest], byteLength: rest.length }
+      if (this.#isClosed || rest.length < this.#neededBytes) return
+      const frame = rest.subarray(lengthBytes, this.#neededBytes)
+      rest = rest.subarray(this.#neededBytes)
       const resume = this.#waiting.shift()
       invariant(resume !== undefined, 'every response has a request')
       resume(chunksOf(frame))

@@ -38,8 +38,9 @@ function encodeShare(share: KafkaShare): Uint8Array {
   return Uint8Array.of(...head, ...encode(share))
 }
 
+/** Returns undefined for an assignment without topics, which the coordinator makes for a member that must wait. */
 function decodeShare(bytes: Uint8Array): KafkaShare | undefined {
-  if (bytes.length === 0) return undefined
+  if (bytes.length === 0 || Buffer.from(bytes).readInt32BE(2) === 0) return undefined
   const partitions = Buffer.from(bytes).readInt32BE(assignmentHeadBytes)
   return decode(bytes.subarray(assignmentHeadBytes + 4 + 4 * partitions))
 }
@@ -47,7 +48,7 @@ function decodeShare(bytes: Uint8Array): KafkaShare | undefined {
 export class SimulatedKafkaMember {
   readonly #group: SimulatedKafkaGroup
   /** The positions in the owned partitions. A partition has none until its committed offset has been fetched. */
-  readonly #positions = new Map<number, FetchPosition>()
+  readonly #positions: Map<number, FetchPosition>
   #owned: readonly number[] = []
   #client: SimulatedKafkaClient
   #membership: KafkaMembership
@@ -55,28 +56,49 @@ export class SimulatedKafkaMember {
   /** The address of the coordinator whose offsets the member has last checked. */
   #checkedCoordinator: string | undefined
 
-  constructor(client: SimulatedKafkaClient, group: SimulatedKafkaGroup) {
+  constructor(
+    client: SimulatedKafkaClient,
+    group: SimulatedKafkaGroup,
+    positions: Map<number, FetchPosition> = new Map(),
+  ) {
+    this.#positions = positions
     this.#client = client
     this.#group = group
     const groupInstanceId = group.style === 'static' ? client.name : null
     this.#membership = { ...noMembership, groupInstanceId }
-    this.resume(client)
   }
 
-  /** Continues with another client, and keeps its membership and its positions. */
+  /** Starts with a client, or continues with another one and keeps its membership and its positions. */
   resume(client: SimulatedKafkaClient): void {
-    this.#client = client
-    client.run(this.#participate())
+    client.run(this.#participate(client))
     client.run(readPartitions(client, this.#positions))
   }
 
-  *#participate(): Task {
-    for (;;) {
-      if (!this.#mustJoin) yield* this.#work()
-      else if (this.#group.ledger.hasOffsets) yield* this.#join()
-      else yield* this.#group.commit(this.#client, noMembership, [[0, 0]])
-      yield* sleep(this.#mustJoin ? backoffMs : heartbeatMs)
-    }
+  /** Joins or sends one heartbeat, does the work that follows from it, and waits until the next turn is due. */
+  *turn(client: SimulatedKafkaClient): Task {
+    this.#client = client
+    if (!this.#mustJoin) yield* this.#work()
+    else if (this.#group.ledger.hasOffsets) yield* this.#join()
+    else yield* this.#group.commit(client, noMembership, [[0, 0]])
+    yield* sleep(this.#mustJoin ? backoffMs : heartbeatMs)
+  }
+
+  /** Gives up its membership, so that its next turn is that of a new member. A static member tells nobody. */
+  *leave(client: SimulatedKafkaClient): Task {
+    const { name: groupId, ledger, style } = this.#group
+    const { memberId } = this.#membership
+    this.#react('UNKNOWN_MEMBER_ID')
+    client.stage.count(`restarts of ${style} members`)
+    if (style === 'static' || memberId === '') return
+    const connection = yield* client.coordinator(groupId)
+    ledger.leaving()
+    const body = { groupId, memberId, members: [{ memberId }] }
+    const response = yield* client.request(connection, 'LeaveGroup', body)
+    client.groupStatus('LeaveGroup', response?.errorCode, 'UNKNOWN_MEMBER_ID')
+  }
+
+  *#participate(client: SimulatedKafkaClient): Task {
+    for (;;) yield* this.turn(client)
   }
 
   *#work(): Task {
@@ -88,13 +110,11 @@ export class SimulatedKafkaMember {
     const { address } = yield* client.coordinator(group.name)
     if (address !== this.#checkedCoordinator) yield* group.fetchOffsets(client)
     this.#checkedCoordinator = address
-    const offsets = [...this.#positions]
-      .filter(([, { offset }]) => offset >= 0)
-      .map(([partition, { offset }]) => [partition, Math.max(0, offset - group.commitLag)] as const)
+    const offsets = group.offsetsToCommit(this.#positions)
     if (offsets.length > 0) yield* group.commit(client, this.#membership, offsets)
     yield* this.#findPositions()
     const { isCalm, plan } = client.stage
-    if (!isCalm && client.draw('restart', 1_000) < plan.restartPerMille) yield* this.#restart()
+    if (!isCalm && client.draw('restart', 1_000) < plan.restartPerMille) yield* this.leave(client)
   }
 
   *#findPositions(): Task {
@@ -103,20 +123,6 @@ export class SimulatedKafkaMember {
       if (this.#owned.includes(partition) && !this.#positions.has(partition))
         this.#positions.set(partition, { offset })
     }
-  }
-
-  /** Starts over as a new member. A static member does not leave first. */
-  *#restart(): Task {
-    const [client, { name: groupId, ledger, style }] = [this.#client, this.#group]
-    const { memberId } = this.#membership
-    this.#react('UNKNOWN_MEMBER_ID')
-    client.stage.count(`restarts of ${style} members`)
-    if (style === 'static') return
-    const connection = yield* client.coordinator(groupId)
-    ledger.leaving()
-    const body = { groupId, memberId, members: [{ memberId }] }
-    const response = yield* client.request(connection, 'LeaveGroup', body)
-    client.groupStatus('LeaveGroup', response?.errorCode, 'UNKNOWN_MEMBER_ID')
   }
 
   *#join(): Task {
@@ -134,6 +140,7 @@ export class SimulatedKafkaMember {
     }
     const judge = ledger.joining()
     const joined = yield* client.request(connection, 'JoinGroup', body, sessionMs)
+    if (joined === undefined) ledger.owners.lostJoin(body.memberId)
     const code = joined?.errorCode
     const status = client.groupStatus('JoinGroup', code, 'MEMBER_ID_REQUIRED', ...membershipErrors)
     if (joined !== undefined && (status === 'NONE' || status === 'MEMBER_ID_REQUIRED')) {
@@ -187,6 +194,10 @@ export class SimulatedKafkaMember {
 
   #own(partitions: readonly number[]): void {
     this.#owned = partitions
+    // The other styles are not checked. A static member is replaced without its consent, and the leader of a
+    // cooperative group decides by itself when a partition is free.
+    const { ledger, style } = this.#group
+    if (style === 'eager') ledger.owners.owns(this.#membership.memberId, partitions)
     for (const partition of this.#positions.keys())
       if (!partitions.includes(partition)) this.#positions.delete(partition)
   }

@@ -6,10 +6,11 @@ import { all, sleep, type Task } from '@quorate/node/scheduling/task'
 import { chunksOf, crc32c, encodeBatch, viewOf } from '@quorate/protocol'
 import type { KafkaProducer } from '@quorate/protocol/private'
 import { type PlanKafkaTransactions, transactionTopic } from '../../../simulator/plan/plan-kafka.ts'
-import type {
-  AttemptRecord,
-  KafkaAttempt,
-  KafkaTransactionLedger,
+import {
+  type AttemptRecord,
+  attemptGroupSuffix,
+  type KafkaAttempt,
+  type KafkaTransactionLedger,
 } from '../../checkers/kafka-transaction-ledger.ts'
 import { backoffMs, type KafkaStatus, lateMsMax, type SimulatedKafkaClient } from './client.ts'
 import type { BrokerConnection } from './connection.ts'
@@ -26,7 +27,7 @@ interface TransactionalBatch {
 }
 
 /** Returns the errors after which a producer must ask for a new epoch. */
-function fenced({ stage }: SimulatedKafkaClient): KafkaStatus[] {
+export function fencingErrorsOf({ stage }: SimulatedKafkaClient): KafkaStatus[] {
   const errors: KafkaStatus[] = ['INVALID_PRODUCER_EPOCH', 'PRODUCER_FENCED']
   // In a tiny table, an idle id is soon evicted, and all others may have an open transaction.
   const isTiny = stage.cluster.plan.settings.kafkaTransactionalIdsMax !== undefined
@@ -40,7 +41,13 @@ const { name: topic } = transactionTopic
 
 /** Returns the group whose offset a transactional id commits. */
 export function groupOfTransactionalId(transactionalId: string): string {
-  return `${transactionalId} offsets`
+  return transactionalId + attemptGroupSuffix
+}
+
+/** Sets the transactional flag of a batch, and recomputes its CRC. protocol/src/records/record-batch.ts has the layout. */
+export function markTransactional(batch: Uint8Array): void {
+  viewOf(batch).setInt16(21, viewOf(batch).getInt16(21) | 0x10)
+  viewOf(batch).setUint32(17, crc32c(batch.subarray(21)))
 }
 
 export class SimulatedTransactionalProducer {
@@ -96,7 +103,7 @@ export class SimulatedTransactionalProducer {
         ...attempt.producer,
         committed,
       })
-      return client.groupStatus('EndTxn', response?.errorCode, ...fenced(client))
+      return client.groupStatus('EndTxn', response?.errorCode, ...fencingErrorsOf(client))
     })
     if (ended !== 'NONE') this.#hasEpoch = false
     else if (committed) attempt.state = 'committed'
@@ -116,7 +123,7 @@ export class SimulatedTransactionalProducer {
     const status = yield* this.#untilAnswered(client, function* (connection) {
       const response = yield* client.request(connection, 'InitProducerId', body)
       given = response ?? given
-      return client.groupStatus('InitProducerId', response?.errorCode, ...fenced(client))
+      return client.groupStatus('InitProducerId', response?.errorCode, ...fencingErrorsOf(client))
     })
     this.#identity = {
       transactionalId: body.transactionalId,
@@ -143,7 +150,7 @@ export class SimulatedTransactionalProducer {
         return client.groupStatus(
           'AddPartitionsToTxn',
           response?.results[0]?.partitions[0]?.errorCode,
-          ...fenced(client),
+          ...fencingErrorsOf(client),
         )
       })
       // A producer that pauses here can wake up as a zombie, while its successor has added the same partition.
@@ -203,9 +210,7 @@ export class SimulatedTransactionalProducer {
         baseSequence: sequence,
       },
     )
-    // Set the transactional flag, and recompute the CRC. protocol/src/records/record-batch.ts has the layout.
-    viewOf(batch).setInt16(21, 0x10)
-    viewOf(batch).setUint32(17, crc32c(batch.subarray(21)))
+    markTransactional(batch)
     const topicData = [{ name: topic, partitionData: [{ index, records: chunksOf(batch) }] }]
     const response = yield* client.request(connection, 'Produce', {
       ...producer,
@@ -242,7 +247,7 @@ export class SimulatedTransactionalProducer {
     }
     const added = yield* this.#untilAnswered(client, function* (connection) {
       const response = yield* client.request(connection, 'AddOffsetsToTxn', body)
-      return client.groupStatus('AddOffsetsToTxn', response?.errorCode, ...fenced(client))
+      return client.groupStatus('AddOffsetsToTxn', response?.errorCode, ...fencingErrorsOf(client))
     })
     if (added !== 'NONE') return added
     const topics = [
@@ -254,7 +259,7 @@ export class SimulatedTransactionalProducer {
       const result = forOffsets.groupStatus(
         'TxnOffsetCommit',
         response?.topics[0]?.partitions[0]?.errorCode,
-        ...fenced(client),
+        ...fencingErrorsOf(client),
       )
       return result === 'DISCONNECTED' && givesUp ? 'REQUEST_TIMED_OUT' : result
     })
