@@ -1,5 +1,4 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { kafkaOptionsNote } from '../../../cli/src/topic/topic.ts'
 import { TestCluster } from '../node/cluster.ts'
 import { checkedCluster } from '../node/per-test.ts'
 import { configsOf, errorIn, type NewTopic, TopicsClient } from './topics-rig.ts'
@@ -59,6 +58,7 @@ test.each<[NewTopic, string, string]>([
   [option('message.timestamp.type', 'logappendtime'), 'INVALID_CONFIG', '"LogAppendTime"'],
   [option('max.message.bytes', '2147483648'), 'INVALID_CONFIG', 'to 2147483647'],
   [option('retention.ms', '9223372036854775808'), 'INVALID_CONFIG', 'a whole number'],
+  [option('retention.bytes', '-9223372036854775809'), 'INVALID_CONFIG', 'a whole number'],
   [option('min.insync.replicas', '0'), 'INVALID_CONFIG', 'from 1'],
   [option('min.cleanable.dirty.ratio', '1.5'), 'INVALID_CONFIG', 'from 0 to 1'],
   [option('compression.type', 'none'), 'INVALID_CONFIG', '"uncompressed"'],
@@ -112,17 +112,18 @@ test('options read back as they were set, even if they are clamped, equal their 
   ])
   const { kafkaOptions, ...native } = described('ranged')
   expect(native).toMatchObject({ cleanupPolicy: 'compact,delete', retentionMs: -1, segmentMs: 250 })
-  expect(kafkaOptionsNote({ kafkaOptions }).replaceAll('the Kafka option ', '')).toBe(
-    [
-      'max.message.bytes=2147483647 takes effect as 17825792',
-      'min.cleanable.dirty.ratio=0.50 is kept, but has no effect',
-      'min.insync.replicas=1 is kept, but has no effect',
-      'retention.bytes=1 takes effect as 65536',
-      'retention.ms=9223372036854775807 takes effect as unlimited',
-      'segment.bytes=52428800 takes effect as 65536',
-      'segment.ms=1 takes effect as 250\n',
-    ].join('\n'),
-  )
+  expect(kafkaOptions).toMatchObject([
+    { name: 'cleanup.policy', value: 'delete, compact', effect: 'full' },
+    { name: 'max.message.bytes', effect: 'adjusted', usedValue: '17825792' },
+    { name: 'message.timestamp.type', effect: 'full' },
+    { name: 'min.cleanable.dirty.ratio', effect: 'none' },
+    { name: 'min.insync.replicas', effect: 'none' },
+    { name: 'retention.bytes', effect: 'adjusted', usedValue: '65536' },
+    { name: 'retention.ms', effect: 'adjusted', usedValue: '-1' },
+    { name: 'segment.bytes', effect: 'adjusted', usedValue: '65536' },
+    { name: 'segment.ms', effect: 'adjusted', usedValue: '250' },
+    { name: 'unsettled', effect: 'full' },
+  ])
   expect(JSON.stringify(cluster.client('n1').call('list', undefined))).not.toContain('kafkaOptions')
 })
 

@@ -19,23 +19,31 @@ export interface ValueRule {
 /** It leaves room for any 64-bit number. */
 export const valueLengthMax = 32
 
-export const intMax: bigint = 2n ** 31n - 1n
-export const longMax: bigint = 2n ** 63n - 1n
+const intMax = 2 ** 31 - 1
+const longMin = '-9223372036854775808'
+export const longMax = '9223372036854775807'
 
-function wholeNumber(type: ConfigType, min: bigint, max: bigint): ValueRule {
+/** Returns true if one whole number is above another. It compares their digits, because a double lacks the precision. */
+export function isAbove(one: string, other: string): boolean {
+  if (Number(one) !== Number(other)) return Number(one) > Number(other)
+  const digitsOf = (text: string): string => text.replace(/\D/g, '').padStart(valueLengthMax, '0')
+  return Number(one) < 0 ? digitsOf(one) < digitsOf(other) : digitsOf(one) > digitsOf(other)
+}
+
+function wholeNumber(type: ConfigType, min: string, max: string): ValueRule {
   return {
     type,
     expected: `a whole number from ${min} to ${max}`,
-    accepts: (text) => /^[+-]?\d+$/.test(text) && BigInt(text) >= min && BigInt(text) <= max,
+    accepts: (text) => /^[+-]?\d+$/.test(text) && !isAbove(min, text) && !isAbove(text, max),
   }
 }
 
-export function int(min: bigint, max: bigint = intMax): ValueRule {
-  return wholeNumber('int', min, max)
+export function int(min: number, max: number = intMax): ValueRule {
+  return wholeNumber('int', String(min), String(max))
 }
 
-export function long(min: bigint = -longMax - 1n): ValueRule {
-  return wholeNumber('long', min, longMax)
+export function long(min?: number): ValueRule {
+  return wholeNumber('long', String(min ?? longMin), longMax)
 }
 
 /** Extends a rule by the value -1, which means `meaning`. */

@@ -28,6 +28,7 @@ import {
   cleanupPolicies,
   configTypes,
   int,
+  isAbove,
   long,
   longMax,
   oneOf,
@@ -62,54 +63,54 @@ export interface KafkaConfigEntry {
 /** An option that has no effect also has the value that is described while it is not set. */
 type ConfigRow = readonly [
   rule: ValueRule,
-  unsetValue?: string | number | bigint | boolean | ((replicas: number) => number),
+  unsetValue?: string | number | boolean | ((replicas: number) => number),
 ]
 
 const table: ReadonlyMap<string, ConfigRow> = new Map(
   Object.entries<ConfigRow>({
     'cleanup.policy': [cleanupPolicies],
-    'delete.retention.ms': [long(0n)],
-    'max.message.bytes': [int(0n)],
+    'delete.retention.ms': [long(0)],
+    'max.message.bytes': [int(0)],
     'message.timestamp.type': [oneOf('CreateTime', 'LogAppendTime')],
-    'min.compaction.lag.ms': [long(0n)],
+    'min.compaction.lag.ms': [long(0)],
     'retention.bytes': [long()],
-    'retention.ms': [orMinusOne(long(0n), 'unlimited')],
+    'retention.ms': [orMinusOne(long(0), 'unlimited')],
     // This is the minimum of Kafka 3. Kafka 4 demands 1 MiB, which would refuse older definitions of topics.
-    'segment.bytes': [int(14n)],
-    'segment.ms': [long(1n)],
+    'segment.bytes': [int(14)],
+    'segment.ms': [long(1)],
     unsettled: [oneOf('keep', 'expire')],
 
-    'compression.gzip.level': [orMinusOne(int(1n, 9n), 'the default'), -1],
-    'compression.lz4.level': [int(1n, 17n), 9],
+    'compression.gzip.level': [orMinusOne(int(1, 9), 'the default'), -1],
+    'compression.lz4.level': [int(1, 17), 9],
     'compression.type': [
       oneOf('producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'),
       'producer',
     ],
-    'compression.zstd.level': [int(-131_072n, 22n), 3],
-    'file.delete.delay.ms': [long(0n), 0],
-    'flush.messages': [long(1n), 1],
-    'flush.ms': [long(0n), 0],
+    'compression.zstd.level': [int(-131_072, 22), 3],
+    'file.delete.delay.ms': [long(0), 0],
+    'flush.messages': [long(1), 1],
+    'flush.ms': [long(0), 0],
     'follower.replication.throttled.replicas': [replicaList, ''],
-    'index.interval.bytes': [int(0n), 4096],
+    'index.interval.bytes': [int(0), 4096],
     'leader.replication.throttled.replicas': [replicaList, ''],
-    'local.retention.bytes': [long(-2n), -2],
-    'local.retention.ms': [long(-2n), -2],
-    'max.compaction.lag.ms': [long(1n), longMax],
+    'local.retention.bytes': [long(-2), -2],
+    'local.retention.ms': [long(-2), -2],
+    'max.compaction.lag.ms': [long(1), longMax],
     'message.downconversion.enable': [trueOrFalse, false],
     'message.format.version': [anyText, '3.0-IV1'],
-    'message.timestamp.after.max.ms': [long(0n), longMax],
-    'message.timestamp.before.max.ms': [long(0n), longMax],
-    'message.timestamp.difference.max.ms': [long(0n), longMax],
+    'message.timestamp.after.max.ms': [long(0), longMax],
+    'message.timestamp.before.max.ms': [long(0), longMax],
+    'message.timestamp.difference.max.ms': [long(0), longMax],
     'min.cleanable.dirty.ratio': [ratio, 0.5],
-    'min.insync.replicas': [int(1n), (replicas) => Math.floor(replicas / 2) + 1],
+    'min.insync.replicas': [int(1), (replicas) => Math.floor(replicas / 2) + 1],
     preallocate: [trueOrFalse, false],
-    'remote.copy.lag.bytes': [long(-1n), 0],
-    'remote.copy.lag.ms': [long(-1n), 0],
+    'remote.copy.lag.bytes': [long(-1), 0],
+    'remote.copy.lag.ms': [long(-1), 0],
     'remote.log.copy.disable': [trueOrFalse, false],
     'remote.log.delete.on.disable': [trueOrFalse, false],
     'remote.storage.enable': [trueOrFalse, false],
-    'segment.index.bytes': [int(4n), 10_485_760],
-    'segment.jitter.ms': [long(0n), 0],
+    'segment.index.bytes': [int(4), 10_485_760],
+    'segment.jitter.ms': [long(0), 0],
     'unclean.leader.election.enable': [trueOrFalse, false],
   }),
 )
@@ -269,7 +270,7 @@ function textAfter(change: KafkaConfigChange, before: TopicConfig): string | nul
 
 function checkCompactionLags({ kafkaOptions = {} }: TopicConfig): void {
   const { 'min.compaction.lag.ms': min, 'max.compaction.lag.ms': max } = kafkaOptions
-  if (min !== undefined && max !== undefined && BigInt(min) > BigInt(max))
+  if (min !== undefined && max !== undefined && isAbove(min, max))
     throw invalidConfig(
       `min.compaction.lag.ms is ${min}, which is above max.compaction.lag.ms ${max}`,
     )
