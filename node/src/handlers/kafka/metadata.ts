@@ -152,8 +152,9 @@ function* routesOf(
         ...('uuid' in asked && { QUORATE_UNKNOWN_TOPIC: 'UNKNOWN_TOPIC_ID' }),
       },
     )
-    const noName = request.exchange.version >= 12 ? null : ''
-    const topic = 'name' in asked ? asked : { name: noName, topicId: asked.uuid }
+    // Kafka gives an unknown UUID the name null. A Java consumer (4.4) with a pattern throws on that when one of its
+    // topics is deleted, and never refreshes its metadata again.
+    const topic = 'name' in asked ? asked : { name: '', topicId: asked.uuid }
     return { errorCode, ...topic, partitions: [] }
   })
   return yield* context.shares.paced(request.caller, routes)
