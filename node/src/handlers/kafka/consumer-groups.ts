@@ -13,6 +13,7 @@ import {
   refused,
   specialEpochs,
 } from '../../partition/kafka/consumer-heartbeat.ts'
+import type { TopicNamer } from '../../partition/kafka/group-description.ts'
 import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
 import {
   type ConsumerMember,
@@ -50,6 +51,8 @@ function* handleHeartbeat(
   request: HeartbeatCall,
 ): Task<KafkaResponse<'ConsumerGroupHeartbeat'>> {
   const { assigned, ...reply } = yield* heartbeat(context, request)
+  // Only the subscriptions of members are within the coordinator's limits on memory.
+  if (reply.errorCode !== NONE) request.exchange.session.subscriptions.forget()
   if (assigned === undefined) return reply
   const topicPartitions = partitionsByTopic(assigned).map(([id, partitions]) => ({
     topicId: uuidOf(context, { id }),
@@ -170,6 +173,7 @@ function describe(
     const errorMessage = 'no group with group.protocol=consumer has this name'
     return { errorCode: kafkaErrors.GROUP_ID_NOT_FOUND, errorMessage, members: [] }
   }
+  const nameOf = visibleTopicNamer(context, request)
   const { epoch, isAssigned } = consumers.head
   const waiting = found.members
     .filter(({ isWaiting }) => isWaiting)
@@ -192,7 +196,7 @@ function describe(
       authorizedOperations: operationsOnGroup(context, request.caller, request.group),
     }),
     members: [
-      ...consumers.records().map((record) => describeMember(context, request, record)),
+      ...consumers.records().map((record) => describeMember(context, request, record, nameOf)),
       ...waiting,
     ],
   }
@@ -203,8 +207,8 @@ function describeMember(
   context: Context,
   request: KafkaCall,
   member: ConsumerMember,
+  nameOf: TopicNamer,
 ): DescribedMember {
-  const nameOf = visibleTopicNamer(context, request)
   const listed = (keys: Iterable<PartitionKey>): DescribedMember['assignment'] => ({
     topicPartitions: partitionsByTopic(keys).flatMap(([id, partitions]) => {
       const topicName = nameOf(id)

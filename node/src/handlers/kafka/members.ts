@@ -3,10 +3,11 @@
 
 import type { GroupMember } from '@quorate/protocol'
 import { assignedPartitions } from '../../partition/kafka/consumer-protocol.ts'
+import { keysPerTopic, topicOfKey } from '../../partition/parts/consumer-change.ts'
 import type { Needs } from '../common/context.ts'
 import { groupAtTopic } from '../common/group-lookup.ts'
 import { cutText } from '../common/page.ts'
-import { kafkaNameOf, topicNamer } from './topic-names.ts'
+import { kafkaNameOf } from './topic-names.ts'
 
 interface KafkaMembers {
   /** The state of the group as Kafka names it, such as `Stable`, or `Standalone` if it has never had a member. */
@@ -33,7 +34,7 @@ export function kafkaMembersHere(
   const record = context.metadata().groupById(groupId)
   const groups = record?.protocol === 'kafka' ? context.kafka.coordinator?.groups : undefined
   if (record === undefined || groups === undefined) return undefined
-  const group = groups.describe(record.name, topicNamer(context))
+  const group = groups.describe(record.name)
   const members = group?.members ?? []
   const count = members.filter(({ isWaiting }) => isWaiting).length
   const protocol = group?.groupType === 'classic' ? 'consumer' : 'classic'
@@ -51,8 +52,12 @@ export function kafkaMembersHere(
       const { topic } = groupAtTopic(context, record)
       const owners = topic.partitions.map(() => -1)
       if (group?.protocolType !== 'consumer') return owners
-      for (const [index, { memberAssignment }] of members.entries()) {
-        for (const partition of assignedPartitions(memberAssignment).get(kafkaNameOf(topic)) ?? [])
+      for (const [index, { memberId, memberAssignment }] of members.entries()) {
+        const keys = groups.consumersOf(record.name)?.record(memberId)?.assigned.keys()
+        const partitions = keys
+          ? [...keys].filter((key) => topicOfKey(key) === topic.id).map((key) => key % keysPerTopic)
+          : assignedPartitions(memberAssignment).get(kafkaNameOf(topic))
+        for (const partition of partitions ?? [])
           if (partition < owners.length) owners[partition] = index
       }
       return owners

@@ -46,6 +46,10 @@ export class SubscriptionLookup {
     this.#last = yield* context.shares.paced(caller, lookUp(context, caller, subscription, last))
     return this.#last.topics
   }
+
+  forget(): void {
+    this.#last = undefined
+  }
 }
 
 function* lookUp(

@@ -59,13 +59,15 @@ export function topicNamer(context: Needs<'metadata'>): (topicId: number) => str
   }
 }
 
-/** Works like `topicNamer`, but also leaves out the topics that the caller may not describe. */
+/** Works like `topicNamer`, but also leaves out the topics that the caller may not describe. It judges each once. */
 export function visibleTopicNamer(
   context: Authorizing,
   request: AnyRequest,
 ): (topicId: number) => string | undefined {
+  const judged = new Map<number, TopicMetadata | undefined>()
   return (topicId) => {
-    const topic = visibleKafkaTopic(context, request, topicId)
+    if (!judged.has(topicId)) judged.set(topicId, visibleKafkaTopic(context, request, topicId))
+    const topic = judged.get(topicId)
     return topic && kafkaNameOf(topic)
   }
 }

@@ -27,7 +27,10 @@ const classicStates: Record<ConsumerGroupState, KafkaGroupState> = {
   Stable: 'Stable',
 }
 
-export function describeGroup(group: KafkaGroup, nameOf: TopicNamer): GroupDescription {
+const noBytes = new Uint8Array()
+
+/** Without `nameOf`, it saves the work of encoding subscriptions and assignments for the consumer protocol. */
+export function describeGroup(group: KafkaGroup, nameOf?: TopicNamer): GroupDescription {
   const { type: groupType, protocolType, consumers } = group
   const classic = group.classic.describe()
   const others = consumers.records().map((record) => describeConsumer(record, nameOf))
@@ -67,14 +70,13 @@ export function ownersOf(
   return owners
 }
 
-function describeConsumer(record: ConsumerMember, nameOf: TopicNamer): DescribedMember {
+function describeConsumer(record: ConsumerMember, nameOf: TopicNamer | undefined): DescribedMember {
   const { memberId, groupInstanceId, clientId, clientHost, topics } = record
+  const member = { memberId, groupInstanceId, clientId, clientHost }
+  if (nameOf === undefined) return { ...member, memberMetadata: noBytes, memberAssignment: noBytes }
   const names = [...topics.partitionCounts.keys()].flatMap((topicId) => nameOf(topicId) ?? [])
   return {
-    memberId,
-    groupInstanceId,
-    clientId,
-    clientHost,
+    ...member,
     memberMetadata: subscriptionBytes(names),
     memberAssignment: assignmentBytes(assignedByName(record, nameOf)),
   }

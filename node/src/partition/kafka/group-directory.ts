@@ -149,8 +149,8 @@ export class GroupDirectory {
     }))
   }
 
-  /** Describes a group of either protocol. Without `nameOf`, members of the consumer protocol are shown without topics. */
-  describe(name: string, nameOf: TopicNamer = () => undefined): GroupDescription | undefined {
+  /** Describes a group of either protocol. See `describeGroup`. */
+  describe(name: string, nameOf?: TopicNamer): GroupDescription | undefined {
     const group = this.#groups.get(name)
     return group && describeGroup(group.machine, nameOf)
   }
@@ -243,10 +243,11 @@ export class GroupDirectory {
     return this.#groups.get(name)?.machine.consumers.keepAlive(request)
   }
 
-  /** Checks the sender of OffsetFetch. Only a member of the consumer protocol names itself there. */
+  /** Checks the sender of OffsetFetch, if it names itself and the group has only the consumer protocol. */
   admitFetch(name: string, { memberId, generationId }: KafkaMembership): number {
     const machine = this.#groups.get(name)?.machine
-    if (generationId < 0 || machine?.classic.state !== 'Empty') return NONE
+    if (generationId < 0 || machine?.type !== 'consumer' || machine.classic.state !== 'Empty')
+      return NONE
     const member = machine.consumers.record(memberId)
     if (member === undefined) return UNKNOWN_MEMBER_ID
     return generationId > member.epoch ? kafkaErrors.STALE_MEMBER_EPOCH : NONE
