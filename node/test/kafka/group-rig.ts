@@ -28,6 +28,8 @@ export class GroupRig {
   machine = new PartitionMachine(rule)
   groups = this.#lead()
   ids = 0
+  /** The number of changes that still reach the log. Later ones are lost, and the test must then call `failOver`. */
+  changesLeft = Infinity
 
   /** The generation of the group `g` in the applied state. */
   get logged(): Generation | undefined {
@@ -49,6 +51,7 @@ export class GroupRig {
   }
 
   failOver(): void {
+    this.changesLeft = Infinity
     const frozen = this.machine.freeze(level)
     const reader = PartitionMachine.reader(rule)
     let byteLength = 0
@@ -92,6 +95,8 @@ export class GroupRig {
       logTimeMs: () => this.nowMs,
       evicted: () => {},
       log: (change) => {
+        this.changesLeft -= 1
+        if (this.changesLeft < 0) return
         const run = new EntryRun(machine.applied, machine.applied.term + 1, this.nowMs)
         const draft = new CompoundDraft(run, admission)
         draft.reserve(0)

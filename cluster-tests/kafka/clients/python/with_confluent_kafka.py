@@ -5,7 +5,9 @@
 
 import json
 import os
+import signal
 import sys
+import threading
 
 from confluent_kafka import Consumer, Producer
 
@@ -44,12 +46,17 @@ def transact():
 def consume():
     consumer = Consumer({**settings, "group.id": topic})
     consumer.subscribe([topic], on_assign=lambda *_: print("assigned"))
-    while True:
-        message = consumer.poll()
+    stopping = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+    while not stopping.is_set():
+        message = consumer.poll(0.2)
+        if message is None:
+            continue
         if message.error():
             print(message.error(), file=sys.stderr)
         else:
             print("received", message.value().decode(), message.partition())
+    consumer.close()
 
 
 if role == "produce":

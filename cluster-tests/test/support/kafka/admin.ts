@@ -25,6 +25,10 @@ export class KafkaInspector {
     )
   }
 
+  async deleteTopics(topics: readonly string[]): Promise<void> {
+    await this.#ask((admin) => admin.deleteTopics({ topics: [...topics] }))
+  }
+
   /** Returns, for each topic, the broker ids of the leaders of its partitions. */
   async leaders(names: readonly string[]): Promise<number[][]> {
     const { topics } = await this.#ask((admin) => admin.metadata({ topics: [...names] }))

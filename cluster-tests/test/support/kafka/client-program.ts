@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { disownProcess, ownProcess } from 'quorate/laboratory'
+import { kafkaFolder, shortRunOptions } from '../../../src/kafka/apache-kafka.ts'
 import { pathOf } from '../small-servers.ts'
 
 const repository = resolve(import.meta.dirname, '../../../..')
@@ -22,6 +23,17 @@ const commands = {
 
 export type KafkaLibrary = keyof typeof commands
 export const kafkaLibraries = Object.keys(commands) as KafkaLibrary[]
+
+/** Kafka's Java client has only the role `consume`. */
+export type KafkaProgram = KafkaLibrary | 'java'
+const javaConsumer = [
+  'java',
+  ...shortRunOptions,
+  '-Dlog4j2.level=WARN',
+  '-cp',
+  join(kafkaFolder, 'libs/*'),
+  join(sources, 'java/GroupMember.java'),
+]
 
 export function areKafkaClientsInstalled(): boolean {
   const files = [join(installed, 'sarama'), join(repository, '.cache/peers/clients/installed')]
@@ -49,12 +61,12 @@ export class ClientProgram {
   /** All other output, for error messages. */
   log = ''
   #generation = ''
-  readonly #library: KafkaLibrary
+  readonly #library: KafkaProgram
   readonly #child: ChildProcessWithoutNullStreams
   readonly #exit: Promise<number | null>
 
-  constructor(library: KafkaLibrary, role: Role, target: ClientTarget) {
-    const [file, ...script] = commands[library]
+  constructor(library: KafkaProgram, role: Role, target: ClientTarget) {
+    const [file, ...script] = library === 'java' ? javaConsumer : commands[library]
     const words =
       library === 'kcat' ? kcatArguments(role, target) : [role, target.brokers, target.topic]
     const child = spawn(file!, [...script, ...words], {
@@ -92,8 +104,9 @@ export class ClientProgram {
     if (this.#library === 'kcat') for (const value of this.sent) this.acknowledged.add(value)
   }
 
-  async stop(): Promise<void> {
-    this.#child.kill('SIGKILL')
+  /** With SIGTERM, the consumers `java` and `confluent-python` commit and leave their group. */
+  async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    this.#child.kill(signal)
     await this.#exit
   }
 
