@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { assignors, type Subscriber } from '../../src/partition/kafka/assignors.ts'
+import { type Assignee, assignors } from '../../src/partition/kafka/assignors.ts'
 import {
   keysPerTopic,
   partitionKey,
@@ -14,11 +14,11 @@ function subscriber(
   memberId: string,
   counts: Record<number, number>,
   groupInstanceId: string | null = null,
-): Subscriber {
+): Assignee {
   return { memberId, groupInstanceId, topics: topicsOf(counts), target: new Set() }
 }
 
-function assign(name: string, members: readonly Subscriber[]): Subscriber[] {
+function assign(name: string, members: readonly Assignee[]): Assignee[] {
   return assignors.get(name)!(members).map((target, at) => ({ ...members[at]!, target }))
 }
 
@@ -54,7 +54,7 @@ test.each([...assignors.keys()])(
           [...target].every((key) => topics.partitionCounts.has(topicOfKey(key))),
         ),
       ).toBe(true)
-      const listed = (all: Subscriber[]) => all.map(({ target }) => [...target].sort()).join('|')
+      const listed = (all: Assignee[]) => all.map(({ target }) => [...target].sort()).join('|')
       expect(listed(assign(name, members.toReversed()).toReversed())).toBe(listed(members))
     })
     fc.assert(property)
@@ -64,7 +64,7 @@ test.each([...assignors.keys()])(
 test('uniform leaves no partition with a member that has two more than another subscriber', () => {
   const property = fc.property(groups, (before) => {
     const members = assign('uniform', before)
-    const couldGive = ({ target }: Subscriber, other: Subscriber) =>
+    const couldGive = ({ target }: Assignee, other: Assignee) =>
       target.size > other.target.size + 1 &&
       [...target].some((key) => other.topics.partitionCounts.has(topicOfKey(key)))
     expect(members.some((donor) => members.some((other) => couldGive(donor, other)))).toBe(false)

@@ -17,11 +17,11 @@ import type { TopicNamer } from '../../partition/kafka/group-description.ts'
 import type { GroupDirectory } from '../../partition/kafka/group-directory.ts'
 import {
   type ConsumerMember,
+  type KafkaSubscription,
   keysPerTopic,
   type PartitionKey,
   partitionKey,
   partitionsByTopic,
-  type Subscription,
 } from '../../partition/parts/consumer-change.ts'
 import { sleep, type Task } from '../../scheduling/task.ts'
 import type { Needs } from '../common/context.ts'
@@ -131,8 +131,8 @@ function askedSubscription(
     subscribedTopicNames: names,
     subscribedTopicRegex: pattern,
   }: HeartbeatCall['body'],
-  stored: Subscription | undefined,
-): Subscription | null {
+  stored: KafkaSubscription | undefined,
+): KafkaSubscription | null {
   if (names === null && pattern === null) return null
   const before = (memberEpoch === specialEpochs.join ? undefined : stored) ?? noSubscription
   return {

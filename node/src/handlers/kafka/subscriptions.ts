@@ -6,7 +6,7 @@ import { onTopic } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import type { TopicMetadata } from '../../metadata/state.ts'
 import { isSameSubscription } from '../../partition/kafka/consumer-heartbeat.ts'
-import type { SubscribedTopics, Subscription } from '../../partition/parts/consumer-change.ts'
+import type { KafkaSubscription, SubscribedTopics } from '../../partition/parts/consumer-change.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import type { Task } from '../../scheduling/task.ts'
 import { type Authorizing, isAllowed } from '../common/authorize.ts'
@@ -17,7 +17,7 @@ import { compileTopicPattern } from './topic-pattern.io.ts'
 export type LookupContext = Authorizing & Needs<'shares'>
 
 interface Lookup {
-  readonly subscription: Subscription
+  readonly subscription: KafkaSubscription
   /** The index of the access table by which the rights were judged. */
   readonly accessIndex: number | undefined
   readonly topics: SubscribedTopics
@@ -33,7 +33,7 @@ export class SubscriptionLookup {
   *topicsOf(
     context: LookupContext,
     caller: Caller,
-    subscription: Subscription,
+    subscription: KafkaSubscription,
   ): Task<SubscribedTopics> {
     const last =
       this.#last && isSameSubscription(this.#last.subscription, subscription)
@@ -55,7 +55,7 @@ export class SubscriptionLookup {
 function* lookUp(
   context: LookupContext,
   caller: Caller,
-  subscription: Subscription,
+  subscription: KafkaSubscription,
   last: Lookup | undefined,
 ): Steps<Lookup> {
   const { names, pattern } = subscription

@@ -10,10 +10,10 @@ import {
   topicOfKey,
 } from '../parts/consumer-change.ts'
 
-export type Subscriber = Pick<ConsumerMember, 'memberId' | 'groupInstanceId' | 'topics' | 'target'>
+export type Assignee = Pick<ConsumerMember, 'memberId' | 'groupInstanceId' | 'topics' | 'target'>
 
 /** Returns the new target of each member, in the order of the members. */
-type Assignor = (members: readonly Subscriber[]) => Set<PartitionKey>[]
+type Assignor = (members: readonly Assignee[]) => Set<PartitionKey>[]
 
 export const defaultAssignor = 'uniform'
 export const assignors: ReadonlyMap<string, Assignor> = new Map([
@@ -29,7 +29,7 @@ const balancingStepsMax = 3_000_000
 
 /** The partitions that the assignor has given to one member so far. */
 interface Share {
-  readonly member: Subscriber
+  readonly member: Assignee
   /** The partitions by topic id. Invariant: no list is empty. */
   readonly keys: Map<number, PartitionKey[]>
   size: number
@@ -47,7 +47,7 @@ interface Topic {
  * number of partitions are divided alike, as joins need. Static members are sorted by their instance ids, so that a
  * restart moves nothing.
  */
-function range(members: readonly Subscriber[]): Set<PartitionKey>[] {
+function range(members: readonly Assignee[]): Set<PartitionKey>[] {
   const shares = members.map(emptyShare)
   const nameOf = ({ member }: Share): string =>
     member.groupInstanceId === null ? `1${member.memberId}` : `0${member.groupInstanceId}`
@@ -66,7 +66,7 @@ function range(members: readonly Subscriber[]): Set<PartitionKey>[] {
  * Gives the members equal numbers of partitions, as far as their subscriptions allow, and leaves as many partitions
  * as it can where they are.
  */
-function uniform(members: readonly Subscriber[]): Set<PartitionKey>[] {
+function uniform(members: readonly Assignee[]): Set<PartitionKey>[] {
   const shares = members.map(emptyShare)
   const topics = topicsOf(shares)
   const kept = new Set<PartitionKey>()
@@ -174,7 +174,7 @@ function topicsOf(shares: readonly Share[]): Map<number, Topic> {
   return topics
 }
 
-function emptyShare(member: Subscriber): Share {
+function emptyShare(member: Assignee): Share {
   return { member, keys: new Map(), size: 0 }
 }
 

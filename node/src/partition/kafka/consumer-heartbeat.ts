@@ -5,9 +5,9 @@ import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type {
   ConsumerMember,
   HeldPartitions,
+  KafkaSubscription,
   PartitionKey,
   SubscribedTopics,
-  Subscription,
 } from '../parts/consumer-change.ts'
 import { assignors } from './assignors.ts'
 
@@ -25,7 +25,7 @@ export interface ConsumerHeartbeat extends KafkaMemberName {
   /** The partitions that the member reads. */
   readonly owned: ReadonlySet<PartitionKey> | null
   /** The whole subscription, if the member has sent a part of it. */
-  readonly subscription: Subscription | null
+  readonly subscription: KafkaSubscription | null
   /** The topics of the member's subscription. The caller looks them up for every heartbeat, with the sender's rights. */
   readonly topics: SubscribedTopics
 }
@@ -41,7 +41,7 @@ export interface ConsumerReply {
 }
 
 export const noPartitions: HeldPartitions = new Map()
-export const noSubscription: Subscription = { names: [], pattern: null }
+export const noSubscription: KafkaSubscription = { names: [], pattern: null }
 export const noTopics: SubscribedTopics = { metadataIndex: 0, partitionCounts: new Map() }
 
 const nameLengthMax = 255
@@ -115,7 +115,7 @@ export function updatedRecord(record: ConsumerMember, request: ConsumerHeartbeat
   return names.every((name) => fields[name] === record[name]) ? record : { ...record, ...fields }
 }
 
-export function isSameSubscription(one: Subscription, other: Subscription): boolean {
+export function isSameSubscription(one: KafkaSubscription, other: KafkaSubscription): boolean {
   if (one.pattern !== other.pattern || one.names.length !== other.names.length) return false
   return one.names === other.names || one.names.every((name, at) => name === other.names[at])
 }

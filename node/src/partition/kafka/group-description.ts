@@ -13,7 +13,7 @@ export type TopicNamer = (topicId: number) => string | undefined
 type DescribedMember = KafkaGroupDescription['members'][number]
 export type MemberClient = Pick<DescribedMember, 'clientId' | 'clientHost'>
 
-export interface GroupDescription extends KafkaGroupDescription {
+export interface MixedGroupDescription extends KafkaGroupDescription {
   /** The protocol whose members have the partitions. */
   readonly groupType: KafkaGroup['type']
   /** The members of both protocols. Those of the other protocol come last, and are waiting. */
@@ -30,7 +30,7 @@ const classicStates: Record<ConsumerGroupState, KafkaGroupState> = {
 const noBytes = new Uint8Array()
 
 /** Without `nameOf`, it saves the work of encoding subscriptions and assignments for the consumer protocol. */
-export function describeGroup(group: KafkaGroup, nameOf?: TopicNamer): GroupDescription {
+export function describeGroup(group: KafkaGroup, nameOf?: TopicNamer): MixedGroupDescription {
   const { type: groupType, protocolType, consumers } = group
   const classic = group.classic.describe()
   const others = consumers.records().map((record) => describeConsumer(record, nameOf))

@@ -36,8 +36,8 @@ import {
 import { assignedPartitions, subscribedTopics } from './consumer-protocol.ts'
 import {
   describeGroup,
-  type GroupDescription,
   type MemberClient,
+  type MixedGroupDescription,
   ownersOf,
   type TopicNamer,
 } from './group-description.ts'
@@ -150,7 +150,7 @@ export class GroupDirectory {
   }
 
   /** Describes a group of either protocol. See `describeGroup`. */
-  describe(name: string, nameOf?: TopicNamer): GroupDescription | undefined {
+  describe(name: string, nameOf?: TopicNamer): MixedGroupDescription | undefined {
     const group = this.#groups.get(name)
     return group && describeGroup(group.machine, nameOf)
   }

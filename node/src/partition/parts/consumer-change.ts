@@ -47,7 +47,7 @@ export interface ConsumerHead {
 }
 
 /** What a member asks to read. */
-export interface Subscription {
+export interface KafkaSubscription {
   /** The names of topics, sorted and without repetitions. */
   readonly names: readonly string[]
   readonly pattern: string | null
@@ -73,7 +73,7 @@ export interface ConsumerMember {
   readonly rebalanceTimeoutMs: number
   /** The name of the assignor that the member prefers. */
   readonly assignor: string | null
-  readonly subscription: Subscription
+  readonly subscription: KafkaSubscription
   readonly topics: SubscribedTopics
   /** Identifies the member's assignment: it changes whenever `assigned` or `revoking` changes. */
   readonly epoch: number

@@ -211,7 +211,7 @@ test.each(['crash', 'stop'] as const)(
     failOver()
     settle(a, b)
     const { members, ...group } = described(a.client)
-    expect(before).toEqual({ ...group, members: expect.arrayContaining(members) })
+    expect(before).toEqual({ ...group, members: expect.arrayContaining([...members]) })
   },
 )
 
