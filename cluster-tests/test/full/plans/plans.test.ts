@@ -50,8 +50,9 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   'sim-kafka': { plansMin: 17, plansMax: 49 },
   // These seeds draw each scene, and then build on plans of `sim-kafka`.
   'sim-streams': { plansMin: 10, plansMax: 30 },
-  // These seeds draw each of the seven scenes, and then add large records to other plans. Seed 21 sends 16 MiB.
-  'sim-consumers': { plansMin: 14, plansMax: 40, chosenSeeds: [21] },
+  // These seeds draw each of the seven scenes, and then add large records to other plans. Seed 21 has a deploy and a
+  // restore, and seed 48 sends 16 MiB.
+  'sim-consumers': { plansMin: 14, plansMax: 40, chosenSeeds: [21, 48] },
 }
 /**
  * How many plans the full tier runs at least, for the kinds whose floors only the long tier checks. Both tiers run the

@@ -1,5 +1,5 @@
-// Generates the fault plans of the kind `sim-consumers`. Each is a plan of the kind `sim-kafka` or `sim-streams`, or a
-// scene, with a Kafka group that uses the consumer protocol of KIP-848. large-plans.ts adds large records.
+// Generates the fault plans of the kind `sim-consumers`. Each has a Kafka group that uses the consumer protocol of KIP-848.
+// Most are plans of the kind `sim-kafka` with that group and with large records. The others are scenes.
 import { sizeLevel } from '@quorate/node/limits/level'
 import fc from 'fast-check'
 import type { Plan, Step } from '../../simulator/plan/plan.ts'
@@ -12,6 +12,8 @@ import { type PlanKafka, tameKafka } from '../../simulator/plan/plan-kafka.ts'
 import { calm } from './backup-plans.ts'
 import { at } from './group-plans.ts'
 import { inTurn } from './kafka-plans.ts'
+import { withKafkaTransactions } from './kafka-transaction-plans.ts'
+import { withLargeRecords } from './large-plans.ts'
 
 const groups = fc.noBias(
   fc.record<PlanConsumerProtocol>({
@@ -27,13 +29,17 @@ const groups = fc.noBias(
   }),
 )
 
-/** Returns a generator of plans that add the group to `base`, which must have Kafka clients. */
-export function withConsumerProtocol(base: Plan): fc.Arbitrary<Plan> {
-  return groups.map((drawn) => {
+/**
+ * Returns a generator of the plans that build on `kafkaPlan`. Odd seeds also have Kafka transactions. The plan's timers
+ * are left out, because they take much time and share nothing with these features.
+ */
+export function consumerPlans({ timers: _, ...kafkaPlan }: Plan, seed: number): fc.Arbitrary<Plan> {
+  const plans = groups.map((drawn): Plan => {
     // Every group uses the consumer protocol at some time.
     const deploys = Math.max(drawn.deploys, drawn.startsClassic)
-    return { ...base, consumerProtocol: { ...drawn, deploys } }
+    return { ...kafkaPlan, consumerProtocol: { ...drawn, deploys } }
   })
+  return (seed % 2 === 1 ? plans.chain(withKafkaTransactions) : plans).chain(withLargeRecords)
 }
 
 const workload = { ...calm.workload, durationMs: 6_000, partitions: 4, everyMs: 250 }

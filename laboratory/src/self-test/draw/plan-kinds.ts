@@ -23,8 +23,7 @@ export const planKindTable = {
   'sim-mistakes': 'nodes are formatted again from the old cluster plan, or start from old copies',
   'sim-kafka': 'Kafka producers, readers and groups beside native clients, under all faults',
   'sim-streams': 'plans of sim-kafka with Kafka transactions, compaction and growing topics',
-  'sim-consumers':
-    'plans of sim-kafka and sim-streams with the consumer protocol of KIP-848 and large records',
+  'sim-consumers': 'plans of sim-kafka with the consumer protocol of KIP-848 and large records',
 } as const satisfies Readonly<Record<string, string>>
 
 export type PlanKind = keyof typeof planKindTable

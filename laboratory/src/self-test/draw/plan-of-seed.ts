@@ -9,14 +9,13 @@ import type { PlanUsers } from '../../simulator/plan/plan-users.ts'
 import { backupSceneOf, withBackups } from './backup-plans.ts'
 import { planArbitrary } from './basic-plans.ts'
 import { combinedPlans } from './combined-plans.ts'
-import { consumerSceneOf, withConsumerProtocol } from './consumer-plans.ts'
+import { consumerPlans, consumerSceneOf } from './consumer-plans.ts'
 import { damagePlans } from './damage-plans.ts'
 import { withDrawnEvictions } from './eviction-plans.ts'
 import { overFabric } from './fabric-plans.ts'
 import { groupPlans } from './group-plans.ts'
 import { heldPlans } from './held-plans.ts'
 import { kafkaSceneOf, kindsUnderKafka, withKafka } from './kafka-plans.ts'
-import { withLargeRecords } from './large-plans.ts'
 import { longPlans } from './long-plans.ts'
 import { membershipPlans } from './membership-plans.ts'
 import { mistakePlans } from './mistake-plans.ts'
@@ -111,8 +110,8 @@ function drawnPlan(seed: number, kind: PlanKind = 'sim'): Plan {
     return draw(streamsPlans(seed, kafkaPlan), seed)
   }
   if (kind === 'sim-consumers') {
-    const base = (): Plan => planInTurn(seed, ['sim-kafka', 'sim-streams'])
-    return consumerSceneOf(seed) ?? draw(withConsumerProtocol(base()).chain(withLargeRecords), seed)
+    const kafkaPlan = (): Plan => drawnPlan(seed + 2 * seedsApart, 'sim-kafka')
+    return consumerSceneOf(seed) ?? draw(consumerPlans(kafkaPlan(), seed), seed)
   }
   const drawing = drawings[kind]
   const drawn = draw(typeof drawing === 'function' ? drawing(seed) : drawing, seed)
