@@ -19,7 +19,7 @@ function start() {
   return { cluster, brokers, client, list }
 }
 
-test('transactional ids are listed with their states, and filtered by state, producer and duration', () => {
+test('transactional ids are listed with their states, and filtered by state, producer, duration and pattern', () => {
   const { cluster, brokers, client, list } = start()
   expect(list()).toEqual([])
   const [aborted, committed, old, young] = ['aborted', 'committed', 'old', 'young', 'unused'].map(
@@ -39,6 +39,11 @@ test('transactional ids are listed with their states, and filtered by state, pro
   expect(list({ stateFilters: ['Ongoing'] })).toEqual(['old Ongoing', 'young Ongoing'])
   expect(list({ producerIdFilters: [young!.identity.producerId] })).toEqual(['young Ongoing'])
   expect(list({ durationFilter: 500 })).toEqual(['old Ongoing'])
+  expect(list({ transactionalIdPattern: 'o.*|you' })).toEqual(['old Ongoing'])
+  const invalid = { stateFilters: [], producerIdFilters: [], transactionalIdPattern: '(' }
+  expect(client.request('ListTransactions', invalid).errorCode).toBe(
+    kafkaErrors.INVALID_REGULAR_EXPRESSION,
+  )
   const misspelt = { stateFilters: ['ongoing', 'Dead'], producerIdFilters: [] }
   expect(client.request('ListTransactions', misspelt)).toMatchObject({
     unknownStateFilters: ['ongoing'],

@@ -58,7 +58,9 @@ test('kafka-transactions.sh shows an open transaction, and ends it only as a who
   }
   const ongoing = { TransactionalId: transactionalId, TransactionState: 'Ongoing' }
 
-  expect(await tableOf('list --duration-filter 1')).toMatchObject([ongoing])
+  expect(await tableOf('list --duration-filter 1 --transactional-id-pattern pay.*')).toMatchObject([
+    ongoing,
+  ])
   expect(await tableOf('describe --transactional-id payments')).toMatchObject([
     { ...ongoing, TransactionTimeoutMs: '3600000', TopicPartitions: 'orders-0' },
   ])

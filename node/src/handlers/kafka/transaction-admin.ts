@@ -3,7 +3,7 @@
 
 import { type PartitionName, QuorateError } from '@quorate/protocol'
 import { groupBy, type Need, onTopic } from '@quorate/protocol/private'
-import { kafkaErrors } from '../../api/kafka-errors.ts'
+import { KafkaArgumentError, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import {
@@ -32,6 +32,7 @@ import {
 } from './partitions.ts'
 import type { KafkaAdapters } from './session.ts'
 import { kafkaNameOf } from './topic-names.ts'
+import { compileTopicPattern } from './topic-pattern.io.ts'
 import { askProgress } from './transaction-progress.ts'
 import { transactionErrorOf } from './transactions.ts'
 
@@ -58,7 +59,8 @@ function* handleList(
   context: Context,
   request: KafkaCall<KafkaRequest<'ListTransactions'>>,
 ): Task<KafkaResponse<'ListTransactions'>> {
-  const { stateFilters, producerIdFilters, durationFilter } = request.body
+  const { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern } = request.body
+  const matches = transactionalIdPattern ? compileTopicPattern(transactionalIdPattern) : () => true
   const unknownStateFilters = stateFilters.filter((name) => !stateNames.has(name))
   const listing = { errorCode: NONE, unknownStateFilters, transactionStates: [] }
   if (!hasKafkaTopic(context)) yield* synchronize(context)
@@ -81,7 +83,9 @@ function* handleList(
       if (states.size > 0 && !states.has(transactionState)) continue
       if (producerIds.size > 0 && !producerIds.has(state.producerId)) continue
       if (durationFilter >= 0 && openMs <= durationFilter) continue
-      if (isAllowed(context, request.caller, needToSee(context, request, transactionalId)))
+      if (!isAllowed(context, request.caller, needToSee(context, request, transactionalId)))
+        continue
+      if (matches(transactionalId))
         listed.push({ transactionalId, producerId: state.producerId, transactionState })
     }
     return listed
@@ -172,9 +176,12 @@ export const transactionAdminAdapters = {
   ListTransactions: oneOperation({
     verb: 'kafka-list-transactions',
     serve: handleList,
-    // This is the only error after which Java's client asks again.
-    failed: () => ({
-      errorCode: kafkaErrors.COORDINATOR_LOAD_IN_PROGRESS,
+    // COORDINATOR_LOAD_IN_PROGRESS is the only error after which Java's client asks again.
+    failed: (error) => ({
+      errorCode:
+        error instanceof KafkaArgumentError
+          ? error.kafkaCode
+          : kafkaErrors.COORDINATOR_LOAD_IN_PROGRESS,
       unknownStateFilters: [],
       transactionStates: [],
     }),

@@ -5,7 +5,8 @@
 //
 // It need not wait for every open transaction, because both programs fence their predecessor before they restore.
 // Connect aborts its transaction with InitProducerId. In Streams, the rebalance makes the group refuse its offsets, and
-// it does not commit without them. test/kafka/barrier-model.test.ts checks this, and that a narrower barrier is unsafe.
+// the commit with them. test/kafka/barrier-model.test.ts checks this, and that a narrower barrier is unsafe. A thread of
+// Streams that has consumed nothing yet commits without offsets. Nothing fences it, so no barrier is safe against it.
 
 import type { Caller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'

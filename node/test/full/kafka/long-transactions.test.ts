@@ -2,9 +2,10 @@
 // nodes. Guarantees 84 and 85.
 
 import { deadlineOf } from '@quorate/protocol'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { kafkaLevel, sizeLevel } from '../../../src/limits/level.ts'
 import { limits } from '../../../src/limits/limits.ts'
+import { HeldService } from '../../../src/partition/held/held-service.ts'
 import { KafkaTestClient } from '../../kafka/support.ts'
 import { errorIn } from '../../kafka/topics-rig.ts'
 import { Brokers, TestProducer } from '../../kafka/transactions-rig.ts'
@@ -88,6 +89,39 @@ test('a prolonged transaction survives a failover, and a participant that missed
   cluster.untilReady()
   cluster.pass(3000)
   expect(single.undecided()).toBe(0)
+})
+
+test('a batch that the commit of a prolonged transaction has overtaken is refused', () => {
+  changeLimits({ kafkaDeadlineMsMax: 100 })
+  const { cluster, brokers } = start(1)
+  const { holdForKafka } = HeldService.prototype
+  const holds = vi.spyOn(HeldService.prototype, 'holdForKafka')
+  onTestFinished(() => holds.mockRestore())
+  const producer = TestProducer.started(brokers, 'payments', hourMs)
+  producer.add(0)
+  cluster.pass(200)
+  producer.send(0, 'in time')
+  expect(producer.end('commit')).toBe('NONE')
+  // The next batch reaches the partition with the answer that the coordinator gave before the commit.
+  const [staleAnswer] = holds.mock.calls[0]!
+  holds.mockImplementation(function (this: HeldService, _answer, batch, draft) {
+    return holdForKafka.call(this, staleAnswer, batch, draft)
+  })
+  producer.add(0)
+  expect(producer.produce(0, ['late'])).toBe('NOT_ENOUGH_REPLICAS')
+  expect([brokers.values(), brokers.undecided()]).toEqual([['in time'], 0])
+})
+
+test('a prolonged transaction commits although the clock has jumped ahead and back', () => {
+  const { cluster, brokers } = start(1)
+  const producer = TestProducer.started(brokers, 'payments', hourMs)
+  producer.send(0, 'before')
+  for (const jumpMs of [20 * 60_000, -20 * 60_000]) {
+    cluster.node('n1').jumpClock(jumpMs)
+    cluster.pass(15_000)
+    producer.send(0, 'after')
+  }
+  expect([producer.end('commit'), brokers.values()]).toEqual(['NONE', ['before', 'after', 'after']])
 })
 
 test('a follower describes producers, only the coordinator lists, and nobody lists without a coordinator', () => {

@@ -110,11 +110,12 @@ export const transactionMessages = {
   },
   ListTransactions: {
     key: 66,
-    versions: { min: 0, max: 1, flexible: 0 },
+    versions: { min: 0, max: 2, flexible: 0 },
     request: struct({
       stateFilters: array(string),
       producerIdFilters: array(int64),
       durationFilter: int64.or(-1).since(1),
+      transactionalIdPattern: string.orNull().since(2),
     }),
     response: struct({
       throttleTimeMs: int32.or(0),
