@@ -3,10 +3,13 @@
 import { setTimeout } from 'node:timers/promises'
 import { connect, topic } from '@quorate/client'
 import { kafkaErrors } from '@quorate/node/api/kafka-errors'
-import { chunksOf, crc32c, encodeBatch, viewOf } from '@quorate/protocol'
 import type { KafkaProducer } from '@quorate/protocol/private'
 import { expect, test } from 'vitest'
-import { type Address, WireConnection } from '../../support/kafka/wire-connection.ts'
+import {
+  type Address,
+  transactionalBatch,
+  WireConnection,
+} from '../../support/kafka/wire-connection.ts'
 import { cpuMs, mib, peakMemoryBytes, startLimitedCluster } from '../../support/limited-cluster.ts'
 import { needs } from '../../support/needs.ts'
 
@@ -109,11 +112,8 @@ async function transact(brokers: Brokers, task: number, number: number): Promise
   })
   await brokers.call('coordinator', task, add(producer))
   const record = { key: null, value: Buffer.from(String(number)), timestampMs: Date.now() }
-  const batch = encodeBatch([record], { ...producer, baseSequence: 0 })
-  // Set the transactional flag, and recompute the CRC. protocol/src/records/record-batch.ts has the layout.
-  viewOf(batch).setInt16(21, 0x10)
-  viewOf(batch).setUint32(17, crc32c(batch.subarray(21)))
-  const topicData = [{ name, partitionData: [{ index: 0, records: chunksOf(batch) }] }]
+  const records = transactionalBatch(producer, [record])
+  const topicData = [{ name, partitionData: [{ index: 0, records }] }]
   await brokers.call('leader', task, async (connection) => {
     const request = { ...producer, acks: -1, timeoutMs: 30_000, topicData }
     const { responses } = await connection.request('Produce', request)

@@ -1,10 +1,9 @@
 // Runs each command of `kafka-transactions.sh` against a cluster with an open transaction.
 import { PlannedCluster } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
-import { transactionalBatch } from '../../../../node/test/kafka/transactions-rig.ts'
 import { runKafkaTool } from '../../../src/kafka/apache-kafka.ts'
 import { brokersOf, KafkaInspector } from '../../support/kafka/admin.ts'
-import { WireConnection } from '../../support/kafka/wire-connection.ts'
+import { transactionalBatch, WireConnection } from '../../support/kafka/wire-connection.ts'
 import { needs } from '../../support/needs.ts'
 
 const transactionalId = 'payments'
@@ -22,7 +21,8 @@ async function openTransaction(inspector: KafkaInspector) {
   const leader = await WireConnection.open(
     metadata.brokers.find((each) => each.nodeId === leaderId)!,
   )
-  const partitionData = [{ index: 0, records: transactionalBatch(producer, 0, ['a']) }]
+  const record = { key: null, value: Buffer.from('a'), timestampMs: Date.now() }
+  const partitionData = [{ index: 0, records: transactionalBatch(producer, [record]) }]
   const topicData = [{ name: 'orders', partitionData }]
   const sent = await leader.request('Produce', {
     ...producer,

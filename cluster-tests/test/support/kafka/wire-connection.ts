@@ -10,12 +10,25 @@ import {
 } from '@quorate/node/doors/kafka/wire/messages'
 import { readResponse } from '@quorate/node/doors/kafka/wire/reader'
 import { writeRequest } from '@quorate/node/doors/kafka/wire/writer'
-import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
+import { type Chunks, chunksOf, crc32c, encodeBatch, joinChunks, viewOf } from '@quorate/protocol'
+import type { KafkaProducerId } from '@quorate/protocol/private'
 import { onTestFinished } from 'vitest'
 
 export interface Address {
   readonly host: string
   readonly port: number
+}
+
+/** Returns the first batch of a transactional producer. */
+export function transactionalBatch(
+  producer: KafkaProducerId,
+  records: Parameters<typeof encodeBatch>[0],
+): Chunks {
+  const batch = encodeBatch(records, { ...producer, baseSequence: 0 })
+  // Set the transactional flag, and recompute the CRC. protocol/src/records/record-batch.ts has the layout.
+  viewOf(batch).setInt16(21, 0x10)
+  viewOf(batch).setUint32(17, crc32c(batch.subarray(21)))
+  return chunksOf(batch)
 }
 
 export class WireConnection {
