@@ -56,24 +56,20 @@ test.each<[NewTopic, string, string]>([
   [option('cleanup.policy', ''), 'INVALID_CONFIG', '"compact"'],
   [option('preallocate', 'yes'), 'INVALID_CONFIG', 'true or false'],
   [option('message.timestamp.type', 'logappendtime'), 'INVALID_CONFIG', '"LogAppendTime"'],
-  [option('max.message.bytes', '2147483648'), 'INVALID_CONFIG', 'to 2147483647'],
-  [option('retention.ms', '9223372036854775808'), 'INVALID_CONFIG', 'a whole number'],
-  [option('retention.bytes', '-9223372036854775809'), 'INVALID_CONFIG', 'a whole number'],
-  [option('min.insync.replicas', '0'), 'INVALID_CONFIG', 'from 1'],
-  [option('min.cleanable.dirty.ratio', '1.5'), 'INVALID_CONFIG', 'from 0 to 1'],
-  [option('compression.type', 'none'), 'INVALID_CONFIG', '"uncompressed"'],
-  [option('leader.replication.throttled.replicas', '0:1,x'), 'INVALID_CONFIG', '"0:1,1:2"'],
+  [option('max.message.bytes', '-1'), 'INVALID_CONFIG', 'at least 0'],
+  [option('min.insync.replicas', 'all'), 'INVALID_CONFIG', 'a whole number'],
   [option('message.format.version', '3'.repeat(33)), 'INVALID_CONFIG', 'at most 32'],
-  [
-    { configs: configsOf({ 'min.compaction.lag.ms': '2', 'max.compaction.lag.ms': '1' }) },
-    'INVALID_CONFIG',
-    'above max.compaction.lag.ms',
-  ],
 ])('creating or validating %j fails with %s', (topic, error, words) => {
   for (const validateOnly of [true, false]) {
     const result = client.create('refused', {}, topic, validateOnly)
     expect([errorIn(result), result.errorMessage]).toEqual([error, expect.stringContaining(words)])
   }
+})
+
+test("values outside of Kafka's ranges are accepted, as in earlier releases", () => {
+  const given = { 'compression.type': 'none', 'min.insync.replicas': '0', 'segment.ms': '0' }
+  expect(errorIn(client.create('lenient', given))).toBe('NONE')
+  expect(client.overrides('lenient')).toEqual(given)
 })
 
 test('a request that only validates changes nothing', () => {

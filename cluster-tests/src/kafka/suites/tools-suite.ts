@@ -137,7 +137,7 @@ async function topicOptions(tools: ToolSession): Promise<void> {
     'max.message.bytes=2147483647',
     'min.insync.replicas=1',
   ])
-  for (const option of ['min.insync.replicas=0', 'compression.type=none', 'segment.ms=0'])
+  for (const option of ['min.insync.replicas=all', 'retention.ms=-2', 'segment.ms=1h'])
     await tools.refuses(
       `refused-${option}`,
       `${topic} --alter --add-config ${option}`,

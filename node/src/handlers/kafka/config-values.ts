@@ -1,4 +1,5 @@
-// The types of Kafka's topic options, and the rules by which Kafka accepts or refuses their values.
+// The types of Kafka's topic options, and the rules for their values. The rules check the type, but not Kafka's ranges,
+// because earlier releases accept values outside of those.
 
 import { listItems } from '../../metadata/kafka-topic-configs.ts'
 
@@ -19,31 +20,22 @@ export interface ValueRule {
 /** It leaves room for any 64-bit number. */
 export const valueLengthMax = 32
 
-const intMax = 2 ** 31 - 1
-const longMin = '-9223372036854775808'
 export const longMax = '9223372036854775807'
 
-/** Returns true if one whole number is above another. It compares their digits, because a double lacks the precision. */
-export function isAbove(one: string, other: string): boolean {
-  if (Number(one) !== Number(other)) return Number(one) > Number(other)
-  const digitsOf = (text: string): string => text.replace(/\D/g, '').padStart(valueLengthMax, '0')
-  return Number(one) < 0 ? digitsOf(one) < digitsOf(other) : digitsOf(one) > digitsOf(other)
+export const int: ValueRule = {
+  type: 'int',
+  expected: 'a whole number',
+  accepts: (text) => /^[+-]?\d{1,19}$/.test(text),
 }
 
-function wholeNumber(type: ConfigType, min: string, max: string): ValueRule {
+export const long: ValueRule = { ...int, type: 'long' }
+
+export function notNegative(rule: ValueRule): ValueRule {
   return {
-    type,
-    expected: `a whole number from ${min} to ${max}`,
-    accepts: (text) => /^[+-]?\d+$/.test(text) && !isAbove(min, text) && !isAbove(text, max),
+    type: rule.type,
+    expected: `${rule.expected} of at least 0`,
+    accepts: (text) => rule.accepts(text) && Number(text) >= 0,
   }
-}
-
-export function int(min: number, max: number = intMax): ValueRule {
-  return wholeNumber('int', String(min), String(max))
-}
-
-export function long(min?: number): ValueRule {
-  return wholeNumber('long', String(min ?? longMin), longMax)
 }
 
 /** Extends a rule by the value -1, which means `meaning`. */
@@ -73,8 +65,8 @@ export const trueOrFalse: ValueRule = {
 
 export const ratio: ValueRule = {
   type: 'double',
-  expected: 'a number from 0 to 1',
-  accepts: (text) => /^\+?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text) && Number(text) <= 1,
+  expected: 'a number',
+  accepts: (text) => /^\+?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text),
 }
 
 export const cleanupPolicies: ValueRule = {
@@ -84,9 +76,4 @@ export const cleanupPolicies: ValueRule = {
     text !== '' && listItems(text).every((item) => item === 'delete' || item === 'compact'),
 }
 
-export const replicaList: ValueRule = {
-  type: 'list',
-  expected: '"*", or a list such as "0:1,1:2" of partitions with their brokers',
-  accepts: (text) => text === '*' || listItems(text).every((item) => /^(\d+:\d+)?$/.test(item)),
-  lengthMax: 256,
-}
+export const replicaList: ValueRule = { ...anyText, type: 'list', lengthMax: 4096 }

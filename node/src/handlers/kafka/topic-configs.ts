@@ -28,9 +28,9 @@ import {
   cleanupPolicies,
   configTypes,
   int,
-  isAbove,
   long,
   longMax,
+  notNegative,
   oneOf,
   orMinusOne,
   ratio,
@@ -69,48 +69,44 @@ type ConfigRow = readonly [
 const table: ReadonlyMap<string, ConfigRow> = new Map(
   Object.entries<ConfigRow>({
     'cleanup.policy': [cleanupPolicies],
-    'delete.retention.ms': [long(0)],
-    'max.message.bytes': [int(0)],
+    'delete.retention.ms': [notNegative(long)],
+    'max.message.bytes': [notNegative(int)],
     'message.timestamp.type': [oneOf('CreateTime', 'LogAppendTime')],
-    'min.compaction.lag.ms': [long(0)],
-    'retention.bytes': [long()],
-    'retention.ms': [orMinusOne(long(0), 'unlimited')],
-    // This is the minimum of Kafka 3. Kafka 4 demands 1 MiB, which would refuse older definitions of topics.
-    'segment.bytes': [int(14)],
-    'segment.ms': [long(1)],
+    'min.compaction.lag.ms': [notNegative(long)],
+    'retention.bytes': [long],
+    'retention.ms': [orMinusOne(notNegative(long), 'unlimited')],
+    'segment.bytes': [notNegative(int)],
+    'segment.ms': [notNegative(long)],
     unsettled: [oneOf('keep', 'expire')],
 
-    'compression.gzip.level': [orMinusOne(int(1, 9), 'the default'), -1],
-    'compression.lz4.level': [int(1, 17), 9],
-    'compression.type': [
-      oneOf('producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'),
-      'producer',
-    ],
-    'compression.zstd.level': [int(-131_072, 22), 3],
-    'file.delete.delay.ms': [long(0), 0],
-    'flush.messages': [long(1), 1],
-    'flush.ms': [long(0), 0],
+    'compression.gzip.level': [int, -1],
+    'compression.lz4.level': [int, 9],
+    'compression.type': [anyText, 'producer'],
+    'compression.zstd.level': [int, 3],
+    'file.delete.delay.ms': [long, 0],
+    'flush.messages': [long, 1],
+    'flush.ms': [long, 0],
     'follower.replication.throttled.replicas': [replicaList, ''],
-    'index.interval.bytes': [int(0), 4096],
+    'index.interval.bytes': [int, 4096],
     'leader.replication.throttled.replicas': [replicaList, ''],
-    'local.retention.bytes': [long(-2), -2],
-    'local.retention.ms': [long(-2), -2],
-    'max.compaction.lag.ms': [long(1), longMax],
+    'local.retention.bytes': [long, -2],
+    'local.retention.ms': [long, -2],
+    'max.compaction.lag.ms': [long, longMax],
     'message.downconversion.enable': [trueOrFalse, false],
     'message.format.version': [anyText, '3.0-IV1'],
-    'message.timestamp.after.max.ms': [long(0), longMax],
-    'message.timestamp.before.max.ms': [long(0), longMax],
-    'message.timestamp.difference.max.ms': [long(0), longMax],
+    'message.timestamp.after.max.ms': [long, longMax],
+    'message.timestamp.before.max.ms': [long, longMax],
+    'message.timestamp.difference.max.ms': [long, longMax],
     'min.cleanable.dirty.ratio': [ratio, 0.5],
-    'min.insync.replicas': [int(1), (replicas) => Math.floor(replicas / 2) + 1],
+    'min.insync.replicas': [int, (replicas) => Math.floor(replicas / 2) + 1],
     preallocate: [trueOrFalse, false],
-    'remote.copy.lag.bytes': [long(-1), 0],
-    'remote.copy.lag.ms': [long(-1), 0],
+    'remote.copy.lag.bytes': [long, 0],
+    'remote.copy.lag.ms': [long, 0],
     'remote.log.copy.disable': [trueOrFalse, false],
     'remote.log.delete.on.disable': [trueOrFalse, false],
     'remote.storage.enable': [trueOrFalse, false],
-    'segment.index.bytes': [int(4), 10_485_760],
-    'segment.jitter.ms': [long(0), 0],
+    'segment.index.bytes': [int, 10_485_760],
+    'segment.jitter.ms': [long, 0],
     'unclean.leader.election.enable': [trueOrFalse, false],
   }),
 )
@@ -226,7 +222,6 @@ export function configChange(
     .map((change) => [change.name, textAfter(change, before)] as const)
   const kafkaOptions = Object.fromEntries(texts)
   const after = alteredConfig(before, {}, kafkaOptions)
-  checkCompactionLags(after)
   if (level >= sizeLevel) return { after, request: { config: {}, kafkaOptions } }
   if (after.timestampType === 'LogAppendTime')
     throw invalidConfig(
@@ -266,14 +261,6 @@ function textAfter(change: KafkaConfigChange, before: TopicConfig): string | nul
     throw invalidConfig(`${name} has ${text.length} characters; it can have at most ${lengthMax}`)
   if (rule.accepts(text.trim())) return text
   throw invalidConfig(`${name} cannot be ${quoted(text)}; it must be ${rule.expected}`)
-}
-
-function checkCompactionLags({ kafkaOptions = {} }: TopicConfig): void {
-  const { 'min.compaction.lag.ms': min, 'max.compaction.lag.ms': max } = kafkaOptions
-  if (min !== undefined && max !== undefined && isAbove(min, max))
-    throw invalidConfig(
-      `min.compaction.lag.ms is ${min}, which is above max.compaction.lag.ms ${max}`,
-    )
 }
 
 function invalidConfig(detail: string): KafkaArgumentError {
