@@ -37,7 +37,8 @@ test.for(releases.filter(({ level }) => level >= levelOf.groups))(
       code: 'QUORATE_UNSUPPORTED',
       message: expect.stringMatching(/offset 1\b.*upgrade the client/),
     }
-    const [streamed, handled]: number[][] = [[], []]
+    const streamed: number[] = []
+    const handled: number[] = []
     const read = async () => {
       for await (const { offset } of older.stream(source, { until: 'end' })) streamed.push(offset)
     }
@@ -104,7 +105,7 @@ test('a listing of dead letters loads only the first 64 MiB of large records', a
   for (let count = 0; count < 5; count += 1) await client.producer().send(scans, value)
   const options = { group: 'g', retry: { attempts: 1 }, onError: () => {} }
   await client.consume(scans, options, () => Promise.reject(new Error('unreadable scan')))
-  const moved = async () => (await client.admin.offsets('$dlq.g', { at: 'latest' }))[0].offset
+  const moved = async () => (await client.admin.offsets('$dlq.g', { at: 'latest' }))[0]!.offset
   await expect.poll(moved, { timeout: 60_000 }).toBe(8)
   const letters = await client.admin.listDeadLetters('g', { timeout: '1m' })
   const ids = letters.filter(({ large }) => large).map(({ id }) => id)

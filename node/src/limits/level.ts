@@ -69,6 +69,11 @@ import { firstLevel } from '@quorate/protocol/private'
  *   A reset among the survivors of compaction has `skippedMax`.
  *   Record batches may be as large as `maxStoredLargeBytes`, and an item in a frame between nodes may have a 32-bit length.
  *   The cuts of a sparse cursor include large records.
+ *   A topic's `config` may have `kafkaOptions`, and so may the requests to create and alter a topic. A record batch may have
+ *   the attribute for `LogAppendTime`, and so may a packed record of a `keep` change.
+ *   The change `prolong` and a row in the section of commits keep a Kafka transaction open beyond the deadline in its id,
+ *   and a `kafka-hold` may follow that deadline. The lookup between nodes has `isProlonged`.
+ *   Requests between nodes ask for the progress of Kafka transactions, and list the connections of a node.
  *   Kafka groups may use the consumer protocol, which adds three changes and two kinds of row to `$kafka`.
  *
  * Topic options name their own levels, in protocol/src/options/topic-options.ts. From level 6 on, `create-topic`
