@@ -5,7 +5,9 @@ import { summaryOf } from '@quorate/cli/backup/list'
 import { kafkaErrors } from '@quorate/node/api/kafka-errors'
 import { expect, test } from 'vitest'
 import { MixedRig } from '../../../node/test/kafka/mixed-rig.ts'
+import { TopicsClient } from '../../../node/test/kafka/topics-rig.ts'
 import { Brokers, TestProducer } from '../../../node/test/kafka/transactions-rig.ts'
+import { settle, WireConsumer } from '../../../node/test/kafka/wire-consumer.ts'
 import { TestCluster } from '../../../node/test/node/cluster.ts'
 import { changeLimits } from '../../../node/test/node/per-test.ts'
 import { backupIds, openBackup } from '../../src/files/reader.ts'
@@ -40,6 +42,24 @@ test('a restore brings back the committed offsets but not the members, and lag n
   rig.commit('my.app', [15])
   expect(rig.describe('my.app').lag).toBe(3)
   expect(rig.committed('my.app')).toEqual([15, 10])
+})
+
+test('after a restore, a member of the consumer protocol must join again, and finds its offsets', () => {
+  const rig = new MixedRig()
+  const connect = () => new TopicsClient(rig.cluster, rig.coordinator())
+  const [member, lost] = [new WireConsumer(connect(), 'a'), new WireConsumer(connect(), 'b')]
+  settle(member, lost)
+  rig.commit('g', [4], member.membership)
+  const { backup } = takeBackup(rig.cluster)
+  expect(verifyBackup(backup, backup.manifest.id).problems).toEqual([])
+
+  restore(rig.cluster, backup, 1)
+  member.client = connect()
+  expect(member.beat()).toBe('UNKNOWN_MEMBER_ID')
+  expect(rig.commit('g', [9], member.membership)).toBe(kafkaErrors.UNKNOWN_MEMBER_ID)
+  member.memberEpoch = 0
+  expect(settle(member)).toEqual([['orders/0', 'orders/1']])
+  expect(rig.committed('g')).toEqual([4, -1])
 })
 
 test('a backup keeps committed offsets after retention has deleted their entries from the log of $kafka', () => {

@@ -109,12 +109,12 @@ test('range divides equal topics alike, with static members first in the order o
   ])
 })
 
-test('uniform balances a group of the greatest size in one run', () => {
+test('uniform balances a group of the greatest size in one run, although half of its members subscribe to nothing', () => {
   const topics = Object.fromEntries(Array.from({ length: 20 }, (_, topicId) => [topicId, 1000]))
-  const others = Array.from({ length: 999 }, (_, at) => subscriber(`m${at}`, topics))
+  const others = Array.from({ length: 999 }, (_, at) => subscriber(`m${at}`, at % 2 ? topics : {}))
   const members = assign('uniform', [
     ...assign('uniform', [subscriber('first', topics)]),
     ...others,
   ])
-  expect(new Set(members.map(({ target }) => target.size))).toEqual(new Set([20]))
+  expect(new Set(members.map(({ target }) => target.size))).toEqual(new Set([0, 40]))
 })

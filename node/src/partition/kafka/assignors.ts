@@ -1,6 +1,7 @@
 // The assignors of the consumer protocol, which divide the partitions of a group among its members. They are pure
 // functions. Each gives every partition of a subscribed topic to exactly one member that subscribes to that topic.
 
+import { groupBy } from '@quorate/protocol/private'
 import { outOfBounds } from '../../observe/invariants.ts'
 import {
   type ConsumerMember,
@@ -23,7 +24,7 @@ export const assignors: ReadonlyMap<string, Assignor> = new Map([
 
 /**
  * The number of steps after which `uniform` stops balancing, so that it cannot block the node. Only groups with hundreds
- * of different subscriptions can reach it. Their assignment is then complete but uneven, until the next rebalance.
+ * of members and different subscriptions can reach it. Their assignment is then complete, but may be uneven.
  */
 const balancingStepsMax = 3_000_000
 
@@ -78,18 +79,20 @@ function uniform(members: readonly Assignee[]): Set<PartitionKey>[] {
       give(share, key)
     }
   }
-  const ranking = new Ranking(shares)
   // Place the topics with the fewest subscribers first, because they leave the least choice.
   const byChoice = [...topics.values()].sort((a, b) => a.subscribers.length - b.subscribers.length)
   for (const { topicId, count, subscribers } of byChoice) {
+    let ranking: Ranking | undefined
     for (let partition = 0; partition < count; partition += 1) {
       const key = partitionKey(topicId, partition)
       if (kept.has(key)) continue
-      const isCommon = subscribers.length === shares.length
-      ranking.give(isCommon ? ranking.at(0) : subscribers.reduce(smallerShare), key)
+      ranking ??= new Ranking(subscribers)
+      ranking.give(ranking.at(0), key)
     }
   }
-  ranking.balance()
+  // Balance equal subscriptions among themselves first. That is cheap, because any of them can take any partition.
+  const alike = groupBy(shares, ({ member }) => [...member.topics.partitionCounts.keys()].join())
+  for (const some of [...alike.values(), shares]) new Ranking(some).balance()
   return shares.map(keysOf)
 }
 
@@ -180,10 +183,6 @@ function emptyShare(member: Assignee): Share {
 
 function subscribes({ member }: Share, topicId: number): boolean {
   return member.topics.partitionCounts.has(topicId)
-}
-
-function smallerShare(one: Share, other: Share): Share {
-  return other.size < one.size ? other : one
 }
 
 function give(share: Share, key: PartitionKey): void {
