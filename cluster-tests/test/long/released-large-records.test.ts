@@ -95,8 +95,10 @@ test('a backup carries a record of 16 MiB', async () => {
   )
   await cluster.restart(id)
   await using client = await cluster.connect()
-  const records = await Array.fromAsync(client.stream(scans, { until: 'end' }))
-  expect(records.map((record) => value.equals(record.value))).toEqual([false, true, false])
+  const areLarge: boolean[] = []
+  for await (const record of client.stream(scans, { until: 'end' }))
+    areLarge.push(value.equals(record.value))
+  expect(areLarge).toEqual([false, true, false])
 })
 
 test('a listing of dead letters loads only the first 64 MiB of large records', async () => {
