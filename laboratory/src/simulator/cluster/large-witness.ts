@@ -47,8 +47,8 @@ export class LargeWitness implements ClusterWitness {
   }
 
   #isOwnTransaction({ verb, payload }: WireRequest): boolean {
-    return (
-      verb === 'transact' && topicIndexOf(decodeTransactRequest(payload).topicId) === this.topicId
-    )
+    if (verb !== 'transact') return false
+    const topicId = topicIndexOf(decodeTransactRequest(payload).topicId)
+    return topicId === this.topicId || this.#isDeadLetterTopic(topicId)
   }
 }
