@@ -3,7 +3,7 @@
 // metadata, because the topic may have been deleted and created again, and if the caller names a partition that may
 // have just been added.
 
-import { isLetterTopic, QuorateError, type Verb } from '@quorate/protocol'
+import { type Chunks, isLetterTopic, QuorateError, type Verb } from '@quorate/protocol'
 import type { TopicOptionValues } from '@quorate/protocol/private'
 import { nativeBatchLimit } from '@quorate/protocol/private'
 import type { AnyRequest } from '../../api/request.ts'
@@ -151,7 +151,15 @@ function readOnly(name: string): QuorateError {
   )
 }
 
-/** Returns the size of the largest batch that the client library may send to a topic. */
-export function batchLimitOf(context: Needs<'metadata'>, topicId: number): number {
-  return nativeBatchLimit(context.metadata().topicById(topicId)?.config ?? {})
+/**
+ * Returns the size of the largest batch that the client library may send to a topic. After a restart, a replica can run
+ * before its node has applied the topic's creation. The limit is unknown then, so a large batch gets a retriable error.
+ */
+export function batchLimitOf(context: Needs<'metadata'>, topicId: number, batch: Chunks): number {
+  const metadata = context.metadata()
+  const topic = metadata.topicById(topicId)
+  const bytesMax = nativeBatchLimit(topic?.config ?? {})
+  if (batch.byteLength > bytesMax && topic === undefined && !metadata.isDeleted(topicId))
+    throw new QuorateError('QUORATE_OVERLOADED', "this node has not yet read the topic's options")
+  return bytesMax
 }

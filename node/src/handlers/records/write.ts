@@ -123,7 +123,7 @@ function* writeSteps(
     if (refusal !== undefined) throw refusal
     const { batch } = item
     const { caller, marksResend } = sender
-    const bytesMax = batchLimitOf(context, item.topicId)
+    const bytesMax = batchLimitOf(context, item.topicId, batch)
     const checked = item.bundle
       ? checkedBundle(context, item, bytesMax)
       : { header: validateNativeBatch(batch, bytesMax) }

@@ -228,7 +228,7 @@ function ofClient(
   const refusal = operation.batch.byteLength > 0 ? writeRefusal(context, topicId) : undefined
   if (refusal !== undefined) throw refusal
   if (operation.kind !== 'commit' || operation.batch.byteLength > 0)
-    validateNativeBatch(operation.batch, batchLimitOf(context, topicId))
+    validateNativeBatch(operation.batch, batchLimitOf(context, topicId, operation.batch))
   if (operation.kind !== 'commit') checkDelayed(context, operation)
   if (operation.kind === 'half') return operation
   if (operation.kind === 'hold') return { ...operation, home: shardOf(context, operation.home) }
