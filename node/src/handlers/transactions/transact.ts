@@ -32,6 +32,7 @@ import { invariant } from '../../observe/invariants.ts'
 import type { MayProduce } from '../../partition/checks/producer-members.ts'
 import { clockErrorMs, unlessDueInTime } from '../../partition/held/held-delay-rules.ts'
 import type { HeldOperation, OtherPartitions, Transacted } from '../../partition/held/node-holds.ts'
+import { transferMs } from '../../partition/held/own-transaction-ids.ts'
 import { allRefused } from '../../partition/held/transact-queue.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
@@ -371,10 +372,14 @@ export function transactAt(
   }
   const topicId = context.cluster.topicIds.toClient(shard.topicId)
   const body = { topicId, partition: shard.partition, operations }
+  const byteLength = operations.reduce(
+    (sum, each) => sum + ('batch' in each ? each.batch.byteLength : 0),
+    0,
+  )
   context.peers.invoke(
     leader,
     { verb: 'transact', topic: '', group: '', body, onBehalfOf },
-    attemptMs,
+    attemptMs + transferMs(byteLength),
     (outcome) =>
       done('value' in outcome ? outcome.value.results : allRefused(operations, 'QUORATE_TIMEOUT')),
   )

@@ -150,7 +150,7 @@ export class Mover {
       bytesMax: heldBytesMax(target.config),
       copyBytesMax: level.has(kafkaLevel) ? maxStoredBatchBytes : maxLetterBatchBytes,
     })
-    const id = held.ownIds.next(moves.draw)
+    const id = held.ownIds.next(moves.draw, copies.batch.byteLength)
     const to = { topicId: target.id, partition: 0 }
     const result = yield* runMove({ held, writer, others }, { ...copies, id, groupId, to })
     if (result === 'aborted') held.ownIds.aborted(id)

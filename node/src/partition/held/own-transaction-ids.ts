@@ -1,13 +1,21 @@
 // Chooses the ids of the transactions that a leader starts itself, to move dead letters or to forward records. An id
 // contains its deadline. After the cluster's clocks were set back, partitions treat the deadlines of the next minutes
 // as passed. The leader then tries later deadlines, as a client does.
-import { deadlineOf, transactionId } from '@quorate/protocol'
+import { deadlineOf, maxPayloadBytes, transactionId } from '@quorate/protocol'
 import { furtherAheadMs, furthestDeadlineMs } from '@quorate/protocol/private'
 import { commits } from '../parts/commits.ts'
 import type { PassedDeadlines } from '../parts/passed-deadlines.ts'
 import type { LeaderContext } from '../service/leader-service.ts'
 
 const timeoutMs = 10_000
+
+/**
+ * Returns the time that is added to a timeout for batches of this size: a second for each whole MiB. With a fixed
+ * timeout, a slow disk or link could make every attempt fail, although each attempt stores another copy of the batches.
+ */
+export function transferMs(byteLength: number): number {
+  return 1000 * Math.floor(byteLength / maxPayloadBytes)
+}
 
 export class OwnTransactionIds {
   readonly #leadership: LeaderContext
@@ -18,11 +26,12 @@ export class OwnTransactionIds {
     this.#leadership = leadership
   }
 
-  /** Returns the id for a new transaction. `draw` returns 32 random bits. */
-  next(draw: () => number): string {
+  /** Returns the id for a new transaction whose batches have `byteLength`. `draw` returns 32 random bits. */
+  next(draw: () => number, byteLength: number): string {
     const { nowMs, spans } = this.#passed()
+    const shortestMs = nowMs + timeoutMs + transferMs(byteLength)
     if (this.#deadlineMinMs > nowMs + furthestDeadlineMs) this.#deadlineMinMs = 0
-    let deadlineMs = Math.max(nowMs + timeoutMs, this.#deadlineMinMs)
+    let deadlineMs = Math.max(shortestMs, this.#deadlineMinMs)
     // Skip the deadlines that this partition would refuse. If another partition refuses the deadline, `aborted` makes
     // the next one later.
     for (const [fromMs, toMs] of spans) {
@@ -30,10 +39,7 @@ export class OwnTransactionIds {
     }
     // If this partition refuses every allowed deadline, the transaction will fail. It then gets the shortest one, so
     // that the participants discard its batches soon.
-    return transactionId(
-      deadlineMs > nowMs + furthestDeadlineMs ? nowMs + timeoutMs : deadlineMs,
-      draw,
-    )
+    return transactionId(deadlineMs > nowMs + furthestDeadlineMs ? shortestMs : deadlineMs, draw)
   }
 
   /** Records that a partition has aborted the transaction. If its deadline is still ahead, the next one is later. */

@@ -73,8 +73,9 @@ export function* runForward(leadership: LeaderContext, forward: Forward): Task {
     const detail = `record ${id} is larger than a quarter of the retention-bytes of topic ${target.topic.name}; raise that setting or forward to another topic`
     throw new QuorateError('QUORATE_RECORD_TOO_LARGE', detail)
   }
-  const id = held.ownIds.next(target.draw)
   const shares = sharesOf(forward, home.partition)
+  const byteLength = shares.reduce((sum, { batch }) => sum + batch.byteLength, 0)
+  const id = held.ownIds.next(target.draw, byteLength)
   const participants = shares.map(({ shard }) => shard)
   const giveUp = (result: TransactResult): never => {
     if (result === 'aborted') held.ownIds.aborted(id)
