@@ -36,8 +36,11 @@ interface Delayed extends BatchPlace {
 
 const pageRecords = 16
 const width = 5
-/** A batch's position and length are packed into one number, as `position * positionScale + byteLength`. */
-const positionScale = 2 ** 24
+/**
+ * A batch's position and length are packed into one number, as `position * positionScale + byteLength`. The scale is the
+ * size limit of an entry's payload, so both values are below it, and the result is a safe integer.
+ */
+const positionScale = 2 ** 26
 const recordBytes = 16 + placeBytes
 const pageBytesMax = 1 + pageRecords * recordBytes
 

@@ -56,6 +56,15 @@ test('a value of 16 MiB with a key and headers is replicated', () =>
     expect(shapesOf(await consumed(scene))).toEqual([`a${16 * mib}`])
   }))
 
+test('a delayed value of 16 MiB becomes readable', () =>
+  withLargeRecords(1, async (scene) => {
+    const producer = scene.client.producer()
+    await producer.send(jobs, large('a', 16 * mib), { delay: '1s' })
+    await producer.send(jobs, 'b', { delay: '2s' })
+    await scene.sleep(5000)
+    expect(shapesOf(await streamed(scene))).toEqual([`a${16 * mib}`, 'b1'])
+  }))
+
 test('transactions, delays, timers and idempotency keys carry large records', () =>
   withLargeRecords(3, async (scene) => {
     const { admin } = scene.client
