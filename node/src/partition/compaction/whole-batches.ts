@@ -1,6 +1,6 @@
 // Stores the survivors of more than 1 MiB. Each becomes the only record of a whole batch (../reading/packed-records.ts),
-// so that a newer record can still replace it. That batch is large only if the record's original batch was, so that every
-// client which could read the record still can.
+// so that a newer record can still replace it. That batch exceeds Kafka's default limit only if the record's original batch
+// did, so that a topic without large records stays readable for older clients.
 
 import {
   batchHeaderBytes,
@@ -10,11 +10,7 @@ import {
   maxBatchBytes,
   readBatchHeader,
 } from '@quorate/protocol'
-import {
-  maxKafkaBatchBytes,
-  maxStoredBatchBytes,
-  maxStoredLargeBytes,
-} from '@quorate/protocol/private'
+import { maxKafkaBatchBytes, maxStoredLargeBytes } from '@quorate/protocol/private'
 import { type Task, waitFor } from '../../scheduling/task.ts'
 import type { LogReading } from '../reading/log-reads.ts'
 import {
@@ -45,7 +41,7 @@ export function* asWholeBatch(
   source: Chunks,
   isSourceValid: boolean,
 ): Task<RawRecord | undefined> {
-  const isLarge = source.byteLength > maxStoredBatchBytes
+  const isLarge = source.byteLength > maxKafkaBatchBytes
   if (record.keyTo - record.contentFrom > (isLarge ? largeKeyBytesMax : keyBytesMax))
     return undefined
   const { recordCount, compression: original } = readBatchHeader(source)

@@ -1,5 +1,6 @@
 // Records of more than 1 MiB together with the other features. ../../kafka/large-records.test.ts tests who may send and
 // receive them.
+import { createHash } from 'node:crypto'
 import { topic } from '@quorate/client'
 import { expect, test } from 'vitest'
 import { kafkaBatch } from '../../kafka/batches.ts'
@@ -121,6 +122,20 @@ test('compaction keeps and replaces large records, whatever batch they came in',
     const latest = ['c1', 'd1300000', 'g1', 'h1300000', 'i1', 'j1']
     expect(shapesOf(await streamed(scene))).toEqual(latest)
     expect(shapesOf(await consumed(scene))).toEqual(latest)
+  }))
+
+test('compaction passes an incompressible record whose batch is only just large', () =>
+  withLargeRecords(1, async (scene) => {
+    const settings = { cleanupPolicy: 'compact', segmentTime: '1s', force: true } as const
+    await scene.client.admin.alterTopic(jobs, settings)
+    const noise = createHash('shake128', { outputLength: mib }).digest()
+    const stale = { key: 'small', value: 'a' }
+    produce(scene, kafkaBatch([{ key: 'noise', value: noise }, stale]), kafkaBatch([stale]))
+    await scene.sleep(30_000)
+    const stream = scene.client.stream(topic(jobs.name, { codec: 'bytes' }), { until: 'end' })
+    const offsets: number[] = []
+    for await (const { offset } of stream) offsets.push(offset)
+    expect(offsets).toEqual([0, 2])
   }))
 
 test('a large record keeps its place among the many waiting records of its key, through a failover', () =>
