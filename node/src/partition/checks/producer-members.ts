@@ -290,7 +290,9 @@ export class ProducerMember {
     for (const [half, check] of this.#ready) {
       if (!half.confirm()) continue
       bytes += check.batch.byteLength
-      if (bytes > maxBatchBytes || checks.length === limits.checksInFlightMax) break
+      // A large record is sent alone.
+      const isTooLarge = checks.length > 0 && bytes > maxBatchBytes
+      if (isTooLarge || checks.length === limits.checksInFlightMax) break
       this.#ready.delete(half)
       checks.push(check)
     }

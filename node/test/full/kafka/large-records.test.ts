@@ -95,6 +95,25 @@ test('transactions, delays, timers and idempotency keys carry large records', ()
     expect(shapesOf(await streamed(scene, 'copies'))).toEqual(['d1300000', 'a1', ...later])
   }))
 
+test('a check decides a large half message', () =>
+  withLargeRecords(1, async (scene) => {
+    const checked: { value: string }[] = []
+    const halves = await scene.client.halfMessages(jobs, {
+      producerGroup: 'shop',
+      check: (message) => {
+        checked.push(message)
+        return 'commit'
+      },
+    })
+    const breaks = () => Promise.reject(new Error('the bank is away'))
+    for (const value of [large('a'), 'b'])
+      await expect(halves.send(value, breaks)).rejects.toMatchObject({ code: 'QUORATE_UNDECIDED' })
+    await scene.sleep(30_000)
+    expect(shapesOf(checked).sort()).toEqual(['a1300000', 'b1'])
+    expect(shapesOf(await streamed(scene)).sort()).toEqual(['a1300000', 'b1'])
+    await halves.close()
+  }))
+
 test('compaction keeps and replaces large records, whatever batch they came in', () =>
   withLargeRecords(3, async (scene) => {
     const settings = {
