@@ -241,6 +241,7 @@ export {
   sealBatch,
   validateKafkaBatch,
   withAppendTime,
+  withoutAppendTime,
   withoutTransactionalFlag,
   writeBatchHeader,
 } from './records/record-batch.ts'

@@ -1,10 +1,17 @@
 // Topics with `LogAppendTime`, as Kafka clients and the client library see them.
 import { topic } from '@quorate/client'
-import { chunksOf, encodeBatch, splitBatches } from '@quorate/protocol'
+import {
+  chunksOf,
+  decodeBatch,
+  emptyChunks,
+  encodeBatch,
+  splitBatches,
+  validateBatch,
+} from '@quorate/protocol'
 import { appendTimestampOf, withAppendTime } from '@quorate/protocol/private'
 import { expect, test } from 'vitest'
 import { ConnectedCaller } from '../../src/api/caller.ts'
-import { readableFetchReply } from '../../src/doors/nats/older-clients.ts'
+import { readableChecksReply, readableFetchReply } from '../../src/doors/nats/older-clients.ts'
 import { withAttributes } from './batches.ts'
 import { consumed, jobs, onBothSides, produce, streamed } from './both-sides.ts'
 import { expectedAt, TimestampRig, timestampedBatch } from './timestamp-rig.ts'
@@ -129,6 +136,22 @@ test('a released client, which cannot read such a batch, is told to upgrade', ()
     error: 'QUORATE_UNSUPPORTED',
     detail: expect.stringContaining('LogAppendTime; upgrade'),
   })
+})
+
+test('a released client gets the half message of a check without the flag that it would refuse', () => {
+  const stamped = withAppendTime(chunksOf(timestampedBatch({ timestamps: [1] })), 5)
+  const name = { shard: '1/0', id: 'id', topic: 't', partition: 0, attempt: 1 }
+  const checks = [stamped, emptyChunks].map((batch) => ({ ...name, batch }))
+  const batchesFor = (clientLevel: number) => {
+    const caller = Object.assign(new ConnectedCaller('nats', 1), { clientLevel })
+    const reply = readableChecksReply({ nodes: [], open: [], checks }, caller)
+    return reply.checks.map(({ batch }) => batch)
+  }
+  expect(batchesFor(8)).toEqual([stamped, emptyChunks])
+  const [plain, empty] = batchesFor(7)
+  expect(validateBatch(plain!).attributes).toBe(0)
+  expect(decodeBatch(plain!)).toMatchObject([{ timestampMs: 1 }])
+  expect(empty).toBe(emptyChunks)
 })
 
 test('a tick keeps its scheduled time, which identifies it', () =>

@@ -190,9 +190,18 @@ export function validateKafkaBatch(
 
 /** Clears the transactional flag of a validated batch, and recomputes its CRC. Only the header is copied. */
 export function withoutTransactionalFlag(batch: Chunks): Chunks {
+  return withoutFlag(batch, transactionalFlag)
+}
+
+/** Gives the records of a batch from `withAppendTime` their producer's timestamps again. Only the header is copied. */
+export function withoutAppendTime(batch: Chunks): Chunks {
+  return withoutFlag(batch, appendTimeFlag)
+}
+
+function withoutFlag(batch: Chunks, flag: number): Chunks {
   const cleared = stampBatch(batch, 0, -1)
   const view = viewOf(cleared.pieces[0]!)
-  view.setInt16(at.attributes, view.getInt16(at.attributes) & ~transactionalFlag)
+  view.setInt16(at.attributes, view.getInt16(at.attributes) & ~flag)
   view.setUint32(at.crc, crc32c(sliceChunks(cleared, batchCrcFrom)))
   return cleared
 }

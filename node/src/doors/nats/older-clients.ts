@@ -5,11 +5,13 @@
 
 import {
   type BatchHeader,
+  type ChecksReply,
   type Chunks,
   emptyChunks,
   type FetchReply,
   maxPayloadBytes,
   QuorateError,
+  readBatchHeader,
   sliceChunks,
   splitBatches,
 } from '@quorate/protocol'
@@ -21,6 +23,7 @@ import {
   maxStoredBatchBytes,
   nativeBatchBytesMax,
   sizeLevel,
+  withoutAppendTime,
 } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import { errorReply, type WireReply } from './wire.ts'
@@ -52,6 +55,21 @@ function whyUnreadable(header: BatchHeader, clientLevel: number): string | undef
   if (appendTimestampOf(header) !== undefined) return 'has the timestamp type LogAppendTime'
   const bytesMax = knowsKafka ? maxStoredBatchBytes : nativeBatchBytesMax(header)
   return byteLength > bytesMax ? `has ${byteLength} bytes` : undefined
+}
+
+/**
+ * Removes `LogAppendTime` from the half messages in a reply to `checks`, if the caller cannot read it. Its `check` would
+ * otherwise never be called, so the messages would stay undecided. It sees the producer's timestamps instead.
+ */
+export function readableChecksReply(reply: ChecksReply, { clientLevel = 0 }: Caller): ChecksReply {
+  if (clientLevel >= sizeLevel) return reply
+  const checks = reply.checks.map((check) => {
+    const { batch } = check
+    const isStamped =
+      batch.byteLength > 0 && appendTimestampOf(readBatchHeader(batch)) !== undefined
+    return isStamped ? { ...check, batch: withoutAppendTime(batch) } : check
+  })
+  return { ...reply, checks }
 }
 
 /** Returns the reply to `backup-read`, or an error if the caller cannot receive a piece of this size. */

@@ -31,7 +31,7 @@ import type { Precheck } from '../../api/precheck.ts'
 import type { Dispatch } from '../../api/request.ts'
 import { finished, type Steps } from '../../scheduling/steps.ts'
 import type { TimeShares } from '../../scheduling/time-shares.ts'
-import { backupPieceReply, readableFetchReply } from './older-clients.ts'
+import { backupPieceReply, readableChecksReply, readableFetchReply } from './older-clients.ts'
 import { onBehalfHeader, onBehalfOf } from './on-behalf.ts'
 import {
   decodeAck,
@@ -101,7 +101,11 @@ const codecs: { readonly [Each in Verb]?: Codec<Each> } = {
     decodeReply: ({ payload }) => decodeTransactReply(joinChunks(payload)),
   },
   'backup-read': { encodeReply: (piece, { caller }) => backupPieceReply(piece, caller) },
-  checks: { encodeReply: (reply) => ({ payload: encodeChecksReply(reply) }) },
+  checks: {
+    encodeReply: (reply, { caller }) => ({
+      payload: encodeChecksReply(readableChecksReply(reply, caller)),
+    }),
+  },
   produce: {
     decodeRequest: decodeRecord,
     encodeRequest: encodeRecord,
