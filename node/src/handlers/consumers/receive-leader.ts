@@ -95,9 +95,13 @@ function messageOf(
   }
   const sized = (message: ReceivedMessage) => ({ bytes: jsonBytes(message), message })
   const bare = { ...fields, headers: {}, large: true } as const
-  if (record.headers.length > shownHeadersMax) return sized(bare)
-  const whole = sized({ ...fields, ...recordContent(record) })
-  if (whole.bytes <= recordsBytesMax) return whole
+  // A field that cannot fit is not converted, because the JSON of 16 MiB can have 100 MB and would block the event loop.
+  const mayFit = (field: Uint8Array | null): boolean => (field?.length ?? 0) <= recordsBytesMax
+  if (record.headers.length > shownHeadersMax || !mayFit(record.key)) return sized(bare)
+  if (mayFit(record.value)) {
+    const whole = sized({ ...fields, ...recordContent(record) })
+    if (whole.bytes <= recordsBytesMax) return whole
+  }
   const described = sized({ ...fields, ...recordContent({ ...record, value: null }), large: true })
   if (described.bytes <= recordsBytesMax) return described
   return sized(bare)
