@@ -26,6 +26,7 @@ test.each([
   [`(${'a'.repeat(1000)}){1000}`, 'repetitions'],
   [`(${'a'.repeat(1000)})\\Q\\E{1000}`, 'repetitions'],
   ['(?si:[B-\\x{1e942}])', 'Unicode'],
+  [`[${'\\pL\\PL'.repeat(300)}]`, 'more than 16 Unicode classes'],
 ])(
   'a pattern that is not valid or too expensive is refused with the reason (%#)',
   (pattern, reason) => {

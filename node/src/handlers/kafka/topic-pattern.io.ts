@@ -14,6 +14,8 @@ const sizeMax = 2048
 const estimateMax = 32 * sizeMax
 /** RE2 refuses nested repetitions that make more copies than this. */
 const copiesMax = 1000
+/** A class such as `\pL` has hundreds of ranges, so a pattern full of them takes hundreds of milliseconds to compile. */
+const unicodeClassesMax = 16
 
 let re2: typeof Re2 | undefined
 
@@ -23,6 +25,8 @@ export function compileTopicPattern(pattern: string): (name: string) => boolean 
   // Folding the case of a wide range of characters takes milliseconds, and no topic name has such characters.
   if (/\(\?[msU-]*i/.test(pattern) && /[^\0-\x7f]|\\x\{|\\p/i.test(pattern))
     throw invalid('a pattern that ignores case must not name Unicode characters or classes')
+  if ((pattern.match(/\\p/gi)?.length ?? 0) > unicodeClassesMax)
+    throw invalid(`it names more than ${unicodeClassesMax} Unicode classes`)
   const tooLarge = `with its repetitions written out, it is longer than about ${sizeMax} characters`
   if (estimatedSize(pattern) > estimateMax) throw invalid(tooLarge)
   re2 ??= createRequire(import.meta.url)('re2js') as typeof Re2
