@@ -47,7 +47,8 @@ export function judgeKafkaHold(
       : hold === undefined && ends.mayHaveEnded(id, lookedUpMs)
   // These errors are retriable. The retry asks the coordinator again, which knows how the transaction has ended.
   if (!isOpen || isLate) return later(`transaction ${id} has ended`)
-  if (leftMs > limits.deadlineAheadMsMax)
+  // The coordinator keeps a prolonged transaction open if the clock is set back, so its batches must be accepted too.
+  if (lookedUpMs === undefined && leftMs > limits.deadlineAheadMsMax)
     return later(
       `the deadline is ${leftMs} ms ahead; check the clocks with: quorate cluster status`,
     )

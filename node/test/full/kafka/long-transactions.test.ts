@@ -124,6 +124,17 @@ test('a prolonged transaction commits although the clock has jumped ahead and ba
   expect([producer.end('commit'), brokers.values()]).toEqual(['NONE', ['before', 'after', 'after']])
 })
 
+test('a prolonged transaction accepts further batches after the clock was set back', () => {
+  const { cluster, brokers } = start(1)
+  const producer = TestProducer.started(brokers, 'payments', hourMs)
+  producer.send(0, 'before')
+  cluster.node('n1').jumpClock(-20 * 60_000)
+  cluster.pass(15_000)
+  for (const partition of [0, 1]) producer.send(partition, 'after')
+  expect(producer.end('commit')).toBe('NONE')
+  expect([brokers.values(0), brokers.values(1)]).toEqual([['before', 'after'], ['after']])
+})
+
 test('a follower describes producers, only the coordinator lists, and nobody lists without a coordinator', () => {
   const { cluster, brokers } = start(3)
   const producer = TestProducer.started(brokers, 'payments', hourMs)
