@@ -3,7 +3,6 @@
 
 import type { ErrorCode } from '@quorate/protocol'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
-import { limits } from '../../limits/limits.ts'
 import { all, type Task } from '../../scheduling/task.ts'
 import { attempt, type KafkaCall } from './operations.ts'
 import {
@@ -16,12 +15,17 @@ import {
   type PartitionsContext,
 } from './partitions.ts'
 import type { KafkaAdapters } from './session.ts'
-import { type BarrierContext, hasBarrier, passBarrier } from './transaction-barrier.ts'
+import {
+  type BarrierContext,
+  barrierWaitMsMax,
+  hasBarrier,
+  passBarrier,
+} from './transaction-barrier.ts'
 
 type Context = PartitionsContext & BarrierContext
 type Request = KafkaCall<{
   readonly queries: readonly KafkaOffsetQuery[]
-  /** If this is set, the latest offset of a compacted topic waits up to this long for committing transactions. */
+  /** If this is set, the latest offset of a compacted topic waits at most this long for committing transactions. */
   readonly barrierWaitMs?: number | undefined
 }>
 
@@ -71,8 +75,9 @@ function* handleListOffsets(context: Context, request: Request): Task<KafkaFound
     for (let at = 0; at < searches.length; at += searchesAtOnce)
       yield* all(searches.slice(at, at + searchesAtOnce))
   }
-  function* answerBarred(waitMs: number): Task {
+  function* answerBarred(timeoutMs: number): Task {
     const locals = barred.map(({ local }) => local)
+    const waitMs = Math.min(timeoutMs, barrierWaitMsMax(context))
     const errorCodes = yield* passBarrier(context, request.caller, locals, waitMs)
     yield* all(barred.map(({ index }, at) => answer(index, errorCodes[at])))
   }
@@ -132,8 +137,7 @@ export const listOffsetsAdapters = {
       })),
     )
     const timeoutMs = request.timeoutMs > 0 ? request.timeoutMs : Number.POSITIVE_INFINITY
-    const waitMs = Math.min(limits.kafkaBarrierWaitMs, timeoutMs)
-    const body = { queries, barrierWaitMs: request.isolationLevel === 0 ? waitMs : undefined }
+    const body = { queries, barrierWaitMs: request.isolationLevel === 0 ? timeoutMs : undefined }
     const outcome = yield* attempt(exchange, 'kafka-list-offsets', { body }, handleListOffsets)
     const next = inOrder(outcome, { offset: -1 })
     const topics = request.topics.map(({ name, partitions }) => ({

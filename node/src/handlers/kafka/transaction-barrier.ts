@@ -10,6 +10,8 @@
 
 import type { Caller } from '../../api/caller.ts'
 import { kafkaErrors } from '../../api/kafka-errors.ts'
+import { sizeLevel } from '../../limits/level.ts'
+import { limits } from '../../limits/limits.ts'
 import type { LedHolds } from '../../partition/held/node-holds.ts'
 import {
   kafkaHoldsIn,
@@ -31,6 +33,15 @@ interface HeldAtQuery {
 }
 
 const [pauseMsMin, pauseMsMax] = [5, 40]
+const waitForAllMs = 20_000
+
+/**
+ * Returns how long a query may wait. Below `sizeLevel`, it waits for every open transaction, and must outlast them.
+ * Repeating a short query would never succeed if transactions overlap, because each attempt finds a new one.
+ */
+export function barrierWaitMsMax({ cluster }: BarrierContext): number {
+  return cluster.level.has(sizeLevel) ? limits.kafkaBarrierWaitMs : waitForAllMs
+}
 
 export function hasBarrier({ topic }: LocalPartition): boolean {
   return topic.config.cleanupPolicy?.includes('compact') === true

@@ -202,3 +202,19 @@ test('below feature level 8, a timeout is at most 5 minutes, and the end of a co
   expect([producer.end('commit'), brokers.values()]).toEqual(['NONE', ['a', 'b']])
   TestProducer.started(brokers, 'payments', hourMs)
 })
+
+test('below feature level 8, the end of a compacted topic is found although its transactions overlap', () => {
+  const older = { level: kafkaLevel, levelMax: kafkaLevel }
+  const { cluster, brokers } = start(1, { cleanupPolicy: 'compact' }, older)
+  const [first, second] = ['first', 'second'].map((id) => TestProducer.started(brokers, id, 60_000))
+  first!.send(0, 'a')
+  const topics = [{ name: 'out', partitions: [{ partitionIndex: 0, timestamp: -1 }] }]
+  const client = new KafkaTestClient(cluster, 'n1')
+  const pending = client.ask('ListOffsets', { topics })
+  cluster.pass(2000)
+  // A query that is repeated from now on finds the second transaction, and so on.
+  second!.send(0, 'b')
+  cluster.pass(2000)
+  expect(first!.end('commit')).toBe('NONE')
+  expect(client.wait(pending).topics[0]!.partitions).toMatchObject([{ errorCode: 0, offset: 1 }])
+})
