@@ -4,6 +4,7 @@
 import { apiSubject, chunksOf } from '@quorate/protocol'
 import { expect, test } from 'vitest'
 import { kafkaErrors } from '../../src/api/kafka-errors.ts'
+import { TestCluster } from '../node/cluster.ts'
 import { GroupRig } from '../node/raw-member.ts'
 import { kafkaBatch } from './batches.ts'
 import { consumed, jobs, onBothSides, produce, routeOf, streamed } from './both-sides.ts'
@@ -84,4 +85,18 @@ test('the consumer of an older client is refused at a large record, which stays 
     { code: 'QUORATE_UNSUPPORTED', detail: expect.stringContaining('offset 1 of partition 0') },
   ])
   expect(rig.state).toMatchObject({ lag: 2, leased: 0 })
+})
+
+test('raising the limit returns only when every running node knows it', () => {
+  const cluster = TestCluster.ready('limit', 3)
+  const first = cluster.client('n1')
+  first.create('jobs')
+  for (const name of cluster.names) {
+    const maxMessageBytes = (2 + cluster.names.indexOf(name)) * mib
+    const others = cluster.names.map((each) => cluster.client(each, () => ({ quorate_level: 8 })))
+    cluster.client(name).call('alter', 'jobs', { maxMessageBytes })
+    const routes = others.map((other) => [other, other.askJson('route', 'jobs')] as const)
+    for (const [other, route] of routes)
+      expect(JSON.parse(other.wait(route).text)).toMatchObject({ maxMessageBytes })
+  }
 })

@@ -19,8 +19,9 @@ import { wantedReplicas } from '../../metadata/state.ts'
 import { nativeConfig, reportedOptions } from '../../metadata/topic-config.ts'
 import type { Task } from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
-import { applyChange, reachLevel, synchronize } from '../common/metadata.ts'
+import { applyChange, catchUpMethod, reachLevel, synchronize } from '../common/metadata.ts'
 import { firstWithinInSteps } from '../common/page.ts'
+import { callAll } from '../common/peer-calls.ts'
 import { countsField, missingTopic, visibleTopics } from '../common/topic-lookup.ts'
 import { awaitLeadersMethod } from './await-usable.ts'
 import { checkGrowth, grow, growthRisks, topicUseMethod } from './grow.ts'
@@ -57,6 +58,8 @@ function* handleAlter(context: Context, request: ApiRequest<'alter'>): ReplyTask
   if (keepData) yield* reachLevel(context, kafkaLevel)
   const change = { name, config, replicas, ...(keepData && { keepData }) }
   if (isAltered) yield* applyChange(context, { kind: 'alter-topic', ...change })
+  // The client's next record may depend on the new limit, and may go to any leader.
+  if (config.maxMessageBytes !== undefined) yield* callAll(context, catchUpMethod, {})
   if (grown !== undefined && partitions !== undefined) yield* grow(context, grown, partitions)
   return summaryNow(context, name)
 }
