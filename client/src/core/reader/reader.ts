@@ -2,6 +2,7 @@
 // keeps one long poll open for each partition while the buffer has room, and follows leader changes. It returns
 // batches in arrival order, which is offset order within a partition, with no duplicates. stream.ts decodes the
 // batches.
+
 import type { TimerHandle } from '@quorate/actors'
 import {
   apiSubject,
@@ -24,6 +25,7 @@ import type { CoreParts } from '../cluster/core-parts.ts'
 import { errorOfReply, withNeededRight } from '../cluster/reply.ts'
 import type { TopicRoute } from '../cluster/routing.ts'
 import type { WatchedRequest } from '../cluster/silence-watch.ts'
+import { LargeTurns } from './large-turns.ts'
 import { type FetchedBatch, PartitionReader } from './partition-reader.ts'
 import { StartFinder, type StartSettings } from './start-finder.ts'
 
@@ -70,12 +72,13 @@ function partitionsToRead(
   return [...new Set(partitionCounts.map((count) => partitionForKey(key, count)))]
 }
 
-/** The shortened long-poll time that a fetch uses when a simulation triggers the probe `client.fetch-wait-short`. */
+/** The shortened long-poll time that a fetch uses among large records, or when a simulation triggers the probe `client.fetch-wait-short`. */
 const shortWaitMs = 10
 
 export class ReaderCore {
   readonly #parts: CoreParts
   readonly #starts: StartFinder
+  readonly #largeTurns = new LargeTurns()
   /** The deadline for reading the topic's route and finding the start offsets of all partitions. */
   readonly #startByMs: number
   readonly #settings: ReaderSettings
@@ -311,11 +314,12 @@ export class ReaderCore {
 
   /** Advances a reader whose position has changed, and those that may have waited for it. */
   #advanceFrom(reader: PartitionReader): void {
-    if (reader.precedesOthers) this.#advanceAll()
+    if (reader.precedesOthers || this.#largeTurns.has(reader)) this.#advanceAll()
     else this.#advance(reader)
   }
 
   #advanceAll(): void {
+    for (const reader of this.#largeTurns.readers) this.#advance(reader)
     for (const reader of this.#partitions ?? []) this.#advance(reader)
   }
 
@@ -326,7 +330,7 @@ export class ReaderCore {
     if (this.#closed || reader.attempt !== undefined || reader.done) return
     if (reader.position === undefined || reader.endOffset === undefined) return
     if (!this.#fetched.hasRoomFor(reader, this.#partitions!.length)) return
-    if (this.#waitsForEarlier(reader)) return
+    if (this.#waitsForEarlier(reader) || !this.#largeTurns.mayFetch(reader)) return
     const { environment, routing, connections } = this.#parts
     const { topic } = this.#settings
     const address = routing.leader(reader.topicId, reader.partition)?.address
@@ -373,7 +377,9 @@ export class ReaderCore {
   #fetch(reader: PartitionReader, address: string, nowMs: number): void {
     const { environment, connections, silence } = this.#parts
     const { fetchBytes, silenceMs, callAttemptMs, fetchWaitMs: usualWaitMs } = environment.limits
-    const isShort = environment.probe.provoke('client.fetch-wait-short')
+    // A partition that has no more records must not keep its turn for a whole long poll.
+    const isShort =
+      environment.probe.provoke('client.fetch-wait-short') || this.#largeTurns.has(reader)
     const fetchWaitMs = isShort ? shortWaitMs : usualWaitMs
     const { topicId, partition } = reader
     const attempt: WatchedRequest = {
@@ -409,13 +415,16 @@ export class ReaderCore {
     if (message === undefined) {
       if (failure !== 'closed') this.#pause(reader)
       this.#parts.routing.refresh(this.#settings.topic, 'read', attempt.address)
-      this.#advance(reader)
+      if (this.#largeTurns.has(reader)) this.#advanceAll()
+      else this.#advance(reader)
       return
     }
     const reply = fetchReplyOf(message)
+    const hadTurn = this.#largeTurns.answered(reader, reply)
     if (reply !== undefined && reply.highWatermark >= 0) reader.confirmed = true
     if (reply?.error === undefined) this.#accept(reader, attempt, reply)
     else this.#refused(reader, attempt, reply, reply.error)
+    if (hadTurn) this.#advanceAll()
   }
 
   #accept(reader: PartitionReader, attempt: WatchedRequest, reply: FetchReply | undefined): void {

@@ -3,6 +3,7 @@
 // call waits for the disk: a miss starts a read, and the caller asks again when it is woken.
 
 import { maxDecompressedBytes } from '@quorate/protocol'
+import { maxFrameBytes } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import { invariant, oldestKey, outOfBounds, required } from '../../observe/invariants.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
@@ -105,6 +106,8 @@ export class PartitionBatches {
   /** The readers whose last read came from memory. They are exempt from the limit on concurrent reads. */
   readonly #current = new WeakSet<Reader>()
   #failed: { readonly offset: number; readonly untilMs: number } | undefined
+  /** True if the last read has returned a large batch. The next one then probably does too. */
+  #hasLarge = false
   #closed = false
 
   constructor(
@@ -234,7 +237,7 @@ export class PartitionBatches {
     const { host, machine, clock, runLater } = this.#leadership
     const budget = this.#budget
     if (this.#reading.has(reader)) return
-    if (!this.#current.has(reader) && !budget.mayRead(reader.group.id)) return
+    if (!this.#current.has(reader) && !budget.mayRead(reader.group.id, this.#hasLarge)) return
     if (this.#failed?.offset === offset && clock.monotonicMs() < this.#failed.untilMs) return
     this.#reading.add(reader)
     this.#current.delete(reader)
@@ -305,6 +308,7 @@ export class PartitionBatches {
   #keep(entries: GroupBatch[], byteLength: number, source: Stretch['source']): void {
     const [from, to] = [entries[0]?.baseOffset, entries.at(-1)?.nextOffset]
     if (from === undefined || to === undefined) return
+    this.#hasLarge = byteLength > 2 * maxFrameBytes
     const forget = (): void => {
       this.#stretches.splice(this.#placeOf(from), 1)
       this.#last = undefined
@@ -374,8 +378,12 @@ export class BatchBudget {
     )
   }
 
-  /** Returns whether the group may start a read. The limit is higher for a group that has none in progress. */
-  mayRead(groupId: number): boolean {
+  /**
+   * Returns whether the group may start a read. The limit is higher for a group that has none in progress. A group
+   * reads one large batch at a time, because several would evict each other before their records are handed out.
+   */
+  mayRead(groupId: number, isLarge: boolean): boolean {
+    if (isLarge && this.#reads.includes(groupId)) return false
     return this.#reads.length < (this.#reads.includes(groupId) ? readsMax : firstReadsMax)
   }
 

@@ -1,8 +1,10 @@
 // Records of more than 1 MiB together with the other features. ../../kafka/large-records.test.ts tests who may send and
 // receive them.
+
 import { createHash } from 'node:crypto'
 import { topic } from '@quorate/client'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { LogReader } from '../../../src/storage/shard-log/log-reader.ts'
 import { kafkaBatch } from '../../kafka/batches.ts'
 import { consumed, jobs, produce, routeOf, streamed } from '../../kafka/both-sides.ts'
 import { large, mib, shapesOf, withLargeRecords } from '../../kafka/large-records.ts'
@@ -213,11 +215,21 @@ test('a stream reads large records from many partitions of one node, and a Kafka
     const wide = topic('wide', { codec: 'text' })
     await scene.client.admin.createTopic(wide, { partitions: 12, maxMessageBytes: 17 * mib })
     const producer = scene.client.producer()
-    const value = large('a', 6 * mib)
+    const value = large('a', 3 * mib)
     await Promise.all(
-      Array.from({ length: 12 }, (_, partition) => producer.send(wide, value, { partition })),
+      Array.from({ length: 24 }, (_, at) => producer.send(wide, value, { partition: at % 12 })),
     )
-    expect(shapesOf(await streamed(scene, 'wide'))).toEqual(new Array(12).fill(`a${6 * mib}`))
+    const reads = vi.spyOn(LogReader.prototype, 'read')
+    onTestFinished(() => reads.mockRestore())
+    const shapes: string[] = []
+    for await (const record of scene.client.stream(wide, { until: 'end' })) {
+      shapes.push(...shapesOf([record]))
+      // After the first round, a slow reader makes the node read only what it is about to take.
+      if (shapes.length === 12) reads.mockClear()
+      await scene.sleep(100)
+      if (shapes.length === 14) expect(reads.mock.calls.length).toBeLessThanOrEqual(6)
+    }
+    expect(shapes).toEqual(new Array(24).fill(`a${value.length}`))
     expect(scene.cluster.events('n1', 'door.slow-consumer')).toEqual([])
     const fetched = new KafkaTestClient(scene.cluster).fetch('wide', [0, 0], { maxBytes: mib })
     expect(fetched.map(({ values }) => values.length)).toEqual([1, 0])
