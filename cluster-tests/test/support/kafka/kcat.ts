@@ -6,8 +6,9 @@ export async function kcat(
   brokers: string,
   args: readonly string[],
   inputLines: readonly string[] = [],
+  timeoutMs = 90_000,
 ): Promise<string[]> {
-  const options = { input: inputLines.join('\n'), timeoutMs: 90_000 }
+  const options = { input: inputLines.join('\n'), timeoutMs }
   const { exitCode, stdout, stderr } = await runCommand('kcat', ['-b', brokers, ...args], options)
   if (exitCode !== 0) throw new Error(`kcat ${args.join(' ')}: ${stderr}`)
   return stdout.split('\n').slice(0, -1)
