@@ -116,7 +116,9 @@ export class SimulatedKafkaGroup {
     const versionMin = isConsumer ? memberEpochVersion : undefined
     const response = yield* client.request(connection, 'OffsetCommit', body, 0, versionMin)
     const results = response?.topics[0]?.partitions
-    const handled = isConsumer ? epochErrors : membershipErrors
+    const handled: KafkaStatus[] = [...(isConsumer ? epochErrors : membershipErrors)]
+    // A backup may be older than the group, and a commit to an unknown group gets this error in both protocols.
+    if (this.ledger.lost.includes(membership)) handled.push('ILLEGAL_GENERATION')
     for (const [partition, judge] of judges) {
       const result = results?.find(({ partitionIndex }) => partitionIndex === partition)
       const status = client.groupStatus('OffsetCommit', result?.errorCode, ...handled)
