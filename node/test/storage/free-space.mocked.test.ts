@@ -12,9 +12,9 @@ test.each([
 ])(
   'ten free blocks are $expected bytes with bsize $bsize and frsize $frsize',
   ({ expected, ...sizes }) => {
-    statfs.mockImplementation((_path, done) => done(null, { bavail: 10, ...sizes }))
+    statfs.mockImplementation((_path, done) => done(null, { bavail: 10, blocks: 30, ...sizes }))
     const done = vi.fn()
     createNodeDisk().freeBytes('data', done)
-    expect(done).toHaveBeenCalledExactlyOnceWith(undefined, expected)
+    expect(done).toHaveBeenCalledExactlyOnceWith(undefined, expected, 3 * expected)
   },
 )

@@ -1,6 +1,7 @@
 // Serves DescribeLogDirs, from which Kafka UIs take the sizes of topics and the free disk space. A node has one log
 // directory, its data directory, and reports only its own replicas. Clients ask every broker.
 
+import { groupBy } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import type { Task } from '../../scheduling/task.ts'
@@ -37,7 +38,7 @@ function* handleLogDirs(context: Context, request: KafkaCall<Request>): Task<Res
   })
   const replicas = (yield* context.shares.unhurried(request.caller, steps)).flat()
   const topics = Array.from(
-    Map.groupBy(replicas, ({ name }) => name),
+    groupBy(replicas, ({ name }) => name),
     ([name, partitions]) => ({ name, partitions }),
   )
   const { path: logDir, totalBytes, freeBytes: usableBytes } = context.usage.dataDirectory()

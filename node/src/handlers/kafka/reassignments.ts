@@ -2,6 +2,7 @@
 // advertised although the cluster places replicas itself. Without them, Terraform's Kafka provider deletes a topic and
 // creates it again whenever its replication factor differs from the definition, as it does after a request for two.
 
+import { groupBy } from '@quorate/protocol/private'
 import { kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import type { TopicPartition } from '../../metadata/state.ts'
@@ -30,7 +31,7 @@ function* handleList(
 ): Task<Listing> {
   yield* catchUp(context)
   const { topics: asked } = request.body
-  const wanted = asked && Map.groupBy(asked, ({ name }) => name)
+  const wanted = asked && groupBy(asked, ({ name }) => name)
   const steps = mapInSteps(context.metadata().topics(), ({ id }) => {
     const topic = visibleKafkaTopic(context, request, id)
     if (topic === undefined) return []
