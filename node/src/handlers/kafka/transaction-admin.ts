@@ -6,6 +6,7 @@ import { groupBy, type Need, onTopic } from '@quorate/protocol/private'
 import { KafkaArgumentError, kafkaErrors } from '../../api/kafka-errors.ts'
 import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import { sizeLevel } from '../../limits/level.ts'
+import { limits } from '../../limits/limits.ts'
 import {
   type ReplicaProducers,
   stateNameOf,
@@ -139,7 +140,16 @@ function* handleProducers(
     request.caller,
     locate(context, request, 'consume', request.body),
   )
-  return yield* serveEach(request.exchange, partitions, (local) => producersOf(context, local))
+  let room = 2 * limits.producersMax
+  return yield* serveEach(request.exchange, partitions, function* (local) {
+    const described = yield* producersOf(context, local)
+    if (described.activeProducers.length > room) {
+      const errorMessage = `a response can list ${2 * limits.producersMax} producers; ask for fewer partitions`
+      return { errorCode: kafkaErrors.POLICY_VIOLATION, errorMessage, activeProducers: [] }
+    }
+    room -= described.activeProducers.length
+    return described
+  })
 }
 
 function* producersOf(context: Context, local: LocalPartition | number): Task<PartitionProducers> {

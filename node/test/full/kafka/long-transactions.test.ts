@@ -218,3 +218,13 @@ test('below feature level 8, the end of a compacted topic is found although its 
   expect(first!.end('commit')).toBe('NONE')
   expect(client.wait(pending).topics[0]!.partitions).toMatchObject([{ errorCode: 0, offset: 1 }])
 })
+
+test('DescribeProducers refuses the partitions whose producers no longer fit into its response', () => {
+  changeLimits({ producersMax: 1 })
+  const { brokers } = start(1)
+  const producer = TestProducer.started(brokers)
+  for (const partition of [0, 1, 2]) producer.send(partition, 'a')
+  const topics = [{ name: 'out', partitionIndexes: [0, 1, 2] }]
+  const { partitions } = brokers.leader(0).request('DescribeProducers', { topics }).topics[0]!
+  expect(partitions.map(errorIn).sort()).toEqual(['NONE', 'NONE', 'POLICY_VIOLATION'])
+})
