@@ -49,7 +49,7 @@ test('the programs of the guides on producing and migrating do what the pages sa
   const { dev, printed } = await follow(pages, '--nodes', '1')
   expect(printed).toMatch(/stored in partition \d+ at offset 0/)
   expect(printed).toContain('all readings are stored')
-  expect(printed).toContain('sent a reference to 2000000 bytes')
+  expect(printed).toContain('sent a reference to 20000000 bytes')
   expect(printed).toContain('mail to ada@example.org')
   dev.started.signal('SIGINT')
   expect((await dev.started.ended).exitCode).toBe(0)
