@@ -1,52 +1,19 @@
 // Large records flow through three real nodes in cgroups of 1 GiB.
 import { randomBytes } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { Producer } from '@platformatic/kafka'
+import { join } from 'node:path'
 import { type Client, topic } from '@quorate/client'
-import type { PlannedCluster } from 'quorate/laboratory'
+import { type PlannedCluster, runCommand } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
 import { brokersOf } from '../../support/kafka/admin.ts'
 import { kcat } from '../../support/kafka/kcat.ts'
+import { atRate, kafkaSender, scans } from '../../support/large-flow.ts'
 import { mib, peakMemoryBytes, startLimitedCluster } from '../../support/limited-cluster.ts'
 import { needs } from '../../support/needs.ts'
 
-const scans = topic('scans', { codec: 'bytes' })
 const orders = topic('orders', { codec: 'bytes' })
 const patiently = { timeout: 600_000, interval: 500 }
 const seconds = 60
-const recordsPerSecond = 3
-
-/** Returns a function that sends the value to `scans` from one Kafka producer, to each partition in turn. */
-function kafkaSender(
-  cluster: PlannedCluster,
-  value: Buffer,
-  partitions: number,
-): () => Promise<unknown> {
-  const bootstrapBrokers = brokersOf(cluster).split(',')
-  const patience = { timeout: 120_000, requestTimeout: 120_000, retries: 100 }
-  const producer = new Producer({
-    clientId: 'scanner',
-    bootstrapBrokers,
-    idempotent: true,
-    ...patience,
-  })
-  onTestFinished(() => producer.close())
-  let sent = 0
-  return () =>
-    producer.send({ messages: [{ topic: scans.name, value, partition: sent++ % partitions }] })
-}
-
-/** Starts a task at fixed intervals, however long the earlier ones take. Returns the time from each due time to its end. */
-async function atRate(perSecond: number, task: () => Promise<unknown>): Promise<number[]> {
-  const startMs = performance.now()
-  const latencies: Promise<number>[] = []
-  for (let count = 0; count < perSecond * seconds; count += 1) {
-    const dueMs = startMs + (1000 * count) / perSecond
-    if (dueMs > performance.now()) await sleep(dueMs - performance.now())
-    latencies.push(task().then(() => performance.now() - dueMs))
-  }
-  return (await Promise.all(latencies)).sort((one, other) => one - other)
-}
+const flowScript = join(import.meta.dirname, '../../support/large-flow-main.ts')
 
 async function termsOf({ admin }: Client): Promise<unknown[]> {
   const topics = await Promise.all([scans, orders].map((each) => admin.describeTopic(each)))
@@ -64,32 +31,22 @@ test.for(['the client library', 'a Kafka producer'])(
   needs('cgroup', 'kafka-clients'),
   async (sender) => {
     const cluster = await startLimitedCluster({ kafka: true })
-    const [bulky, reader, nimble] = await Promise.all([
-      cluster.connect(),
-      cluster.connect(),
-      cluster.connect(),
-    ])
-    await bulky.admin.createTopic(scans, { partitions: 6, maxMessageBytes: 17 * mib })
-    await bulky.admin.createTopic(orders, { partitions: 6 })
-    const value = randomBytes(10_000_000)
-    let intact = 0
-    await reader.consume(scans, { group: 'archive' }, (message) => {
-      if (value.equals(message.value)) intact += 1
-    })
-    const [large, small] = [bulky.producer(), nimble.producer()]
-    const sendSmall = () => small.send(orders, randomBytes(200), { key: `${Math.random()}` })
-    const sendLarge =
-      sender === 'the client library'
-        ? () => large.send(scans, value)
-        : kafkaSender(cluster, value, 6)
+    const client = await cluster.connect()
+    await client.admin.createTopic(scans, { partitions: 6, maxMessageBytes: 17 * mib })
+    await client.admin.createTopic(orders, { partitions: 6 })
+    const producer = client.producer()
+    const sendSmall = () => producer.send(orders, randomBytes(200), { key: `${Math.random()}` })
     await Promise.all(Array.from({ length: 60 }, sendSmall))
-    const [terms, elections] = [await termsOf(nimble), electionsIn(cluster)]
+    const [terms, elections] = [await termsOf(client), electionsIn(cluster)]
 
-    const [ofLarge, ofSmall] = await Promise.all([
-      atRate(recordsPerSecond, sendLarge),
-      atRate(200, sendSmall),
+    const brokers = sender === 'a Kafka producer' ? [brokersOf(cluster)] : []
+    const words = [flowScript, `${seconds}`, cluster.servers.join(','), ...brokers]
+    const [flow, ofSmall] = await Promise.all([
+      runCommand(process.execPath, words, { timeoutMs: patiently.timeout }),
+      atRate(200, seconds, sendSmall),
     ])
-    await expect.poll(() => intact, patiently).toBe(recordsPerSecond * seconds)
+    expect(flow.exitCode, flow.stderr).toBe(0)
+    const ofLarge: number[] = JSON.parse(flow.stdout)
     const at = (all: number[], share: number) =>
       Math.round(all[Math.floor(share * (all.length - 1))]!)
     const figures = (all: number[]) =>
@@ -98,7 +55,7 @@ test.for(['the client library', 'a Kafka producer'])(
       `small sends: ${figures(ofSmall)}; large sends: ${figures(ofLarge)}; peaks in MiB: ${peaksOf(cluster)}`,
     )
     expect(elections).toBeGreaterThan(0)
-    expect([await termsOf(nimble), electionsIn(cluster)]).toEqual([terms, elections])
+    expect([await termsOf(client), electionsIn(cluster)]).toEqual([terms, elections])
     expect(at(ofSmall, 0.99)).toBeLessThan(250)
     // The rate was kept only if no backlog of sends has built up.
     expect(at(ofLarge, 1)).toBeLessThan(3000)
@@ -123,7 +80,8 @@ test(
       for (let at = 0; at < perSender; at += 3) await Promise.all([at, at + 1, at + 2].map(sendAt))
     })
     const kafka = [1, 2, 3, 4].map(async () => {
-      const send = kafkaSender(cluster, value, partitions)
+      const { send, close } = kafkaSender(brokersOf(cluster), value, partitions)
+      onTestFinished(close)
       for (let count = 0; count < perSender; count += 1) await send()
     })
     await Promise.all([...native, ...kafka])
