@@ -332,6 +332,7 @@ export { utf8ByteLength, writeUtf8 } from './bytes/utf8.ts'
 export { encodeSettleRanges } from './codecs/settle-codec.ts'
 export { pausedDueMs } from './common/held-limits.ts'
 export { RecentValues } from './common/recent-values.ts'
+export { transferMs } from './common/transfer-time.ts'
 export { zstdFrames } from './compression/zstd-frames.ts'
 export { type CommandFlags, commandWords, shellLine, shellWord } from './errors/shell.ts'
 export type {

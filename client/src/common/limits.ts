@@ -139,8 +139,3 @@ export const defaultLimits: ClientLimits = {
   streamStartMs: 30_000,
   createdTopicMs: 3_000,
 }
-
-/** Returns the time that a write request may take. A large one gets a second more for each MiB after the first. */
-export function writeTimeoutOf({ writeTimeoutMs }: ClientLimits, byteLength: number): number {
-  return writeTimeoutMs + 1000 * Math.floor(byteLength / (maxPayloadBytes + 1))
-}

@@ -17,7 +17,7 @@ import {
   QuorateError,
   type WriteResult,
 } from '@quorate/protocol'
-import { writeTimeoutOf } from '../../common/limits.ts'
+import { transferMs } from '@quorate/protocol/private'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
 import type { ClockGate } from '../cluster/cluster-clock.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
@@ -231,7 +231,9 @@ export class Delivery {
       }),
     )
     const isHasty = environment.probe.provoke('client.write-timeout-early')
-    const timeoutMs = isHasty ? limits.silenceMs : writeTimeoutOf(limits, payload.byteLength)
+    const timeoutMs = isHasty
+      ? limits.silenceMs
+      : limits.writeTimeoutMs + transferMs(payload.byteLength)
     connections.request(address, writeSubject, payload, timeoutMs, (failure, reply) => {
       this.#completed(attempt, failure, reply)
     })

@@ -19,7 +19,7 @@ import {
   type TransactReply,
   type Verdict,
 } from '@quorate/protocol'
-import { writeTimeoutOf } from '../../common/limits.ts'
+import { transferMs } from '@quorate/protocol/private'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
 import { Alarm } from '../base/alarm.ts'
 import { RetryBackoff } from '../base/backoff.ts'
@@ -388,7 +388,7 @@ class TransactLane {
     )
     const timeoutMs = isHasty
       ? limits.silenceMs
-      : Math.max(writeTimeoutOf(limits, payload.byteLength), ...usefulMs)
+      : Math.max(limits.writeTimeoutMs + transferMs(payload.byteLength), ...usefulMs)
     connections.request(address, apiSubject('transact'), payload, timeoutMs, (failure, message) => {
       silence.forget(request)
       if (failure === 'timeout') {

@@ -22,6 +22,7 @@ import {
   timerName,
   timersLevel,
   transactNeeds,
+  transferMs,
   validateNativeBatch,
 } from '@quorate/protocol/private'
 import type { AuditActor } from '../../api/caller.ts'
@@ -32,7 +33,6 @@ import { invariant } from '../../observe/invariants.ts'
 import type { MayProduce } from '../../partition/checks/producer-members.ts'
 import { clockErrorMs, unlessDueInTime } from '../../partition/held/held-delay-rules.ts'
 import type { HeldOperation, OtherPartitions, Transacted } from '../../partition/held/node-holds.ts'
-import { transferMs } from '../../partition/held/own-transaction-ids.ts'
 import { allRefused } from '../../partition/held/transact-queue.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'

@@ -1,21 +1,14 @@
 // Chooses the ids of the transactions that a leader starts itself, to move dead letters or to forward records. An id
 // contains its deadline. After the cluster's clocks were set back, partitions treat the deadlines of the next minutes
 // as passed. The leader then tries later deadlines, as a client does.
-import { deadlineOf, maxPayloadBytes, transactionId } from '@quorate/protocol'
-import { furtherAheadMs, furthestDeadlineMs } from '@quorate/protocol/private'
+
+import { deadlineOf, transactionId } from '@quorate/protocol'
+import { furtherAheadMs, furthestDeadlineMs, transferMs } from '@quorate/protocol/private'
 import { commits } from '../parts/commits.ts'
 import type { PassedDeadlines } from '../parts/passed-deadlines.ts'
 import type { LeaderContext } from '../service/leader-service.ts'
 
 const timeoutMs = 10_000
-
-/**
- * Returns the time that is added to a timeout for batches of this size: a second for each whole MiB. With a fixed
- * timeout, a slow disk or link could make every attempt fail, although each attempt stores another copy of the batches.
- */
-export function transferMs(byteLength: number): number {
-  return 1000 * Math.floor(byteLength / maxPayloadBytes)
-}
 
 export class OwnTransactionIds {
   readonly #leadership: LeaderContext
