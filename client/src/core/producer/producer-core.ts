@@ -647,7 +647,10 @@ function obstacleOf(lane: Lane, { routing, connections }: CoreParts): Error {
   return lane.lastError ?? new Error(`the leader at ${address} did not answer`)
 }
 
-/** Whether a copy fits is known only once it has been compressed. Bundles count records by their full size. */
+/**
+ * Returns true for a record from an export, whose size is checked only after compression. That does not apply in a bundle,
+ * which counts records by their full size.
+ */
 function isCompressedToFit({ isCopy, terms }: PendingRecord): boolean {
   return isCopy === true && terms === undefined
 }

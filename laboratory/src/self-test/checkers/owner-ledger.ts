@@ -7,7 +7,7 @@
 interface Owner {
   partitions: readonly number[]
   leaseEndMs: number
-  /** The latest successful heartbeat at which the member had nothing to give up. */
+  /** The latest successful heartbeat at which the member had no partition to revoke. */
   heartbeat: { readonly address: string; readonly sentMs: number } | undefined
   /** True if a JoinGroup of the member may still arrive, which would give up its partitions without its knowledge. */
   hasLateJoin: boolean

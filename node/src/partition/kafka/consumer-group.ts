@@ -211,7 +211,7 @@ export class ConsumerGroup {
 
   // ── membership ─────────────────────────────────────────────────────────────────────────────
 
-  /** Returns the member that has sent a heartbeat, after adding it if it joins, or a refusal. */
+  /** Returns the member that sent the heartbeat, or an error response. A member that is joining is added first. */
   #senderOf(request: ConsumerHeartbeat): LiveConsumer | ConsumerReply {
     const { memberEpoch } = request
     if (memberEpoch === specialEpochs.join) return this.#join(request)

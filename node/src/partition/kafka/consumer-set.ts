@@ -110,7 +110,7 @@ export function consumerMemoryBytes(record: ConsumerMember): number {
   return memberOverheadBytes + subscriberBytes(record) + itemBytes * items
 }
 
-/** Returns true if the member has nothing to give up and nothing to wait for. */
+/** Returns true if the member has reached its target assignment, with no partition left to revoke or to receive. */
 export function hasTarget({ isAway, assigned, revoking, target }: ConsumerMember): boolean {
   return isAway || (revoking.size === 0 && hasSameKeys(assigned, target))
 }

@@ -97,7 +97,7 @@ export class KafkaGroup {
     this.classic.join(request, newId, answer)
   }
 
-  /** Handles ConsumerGroupHeartbeat. A static member that joins replaces the classic member of its instance. */
+  /** Handles ConsumerGroupHeartbeat. A static member that joins replaces a classic member with the same `group.instance.id`. */
   consumerHeartbeat(request: ConsumerHeartbeat): ConsumerReply {
     const { classic } = this
     const joins = request.memberEpoch === specialEpochs.join

@@ -54,7 +54,7 @@ export function giveUp(context: GroupContext, offset: number, error: ErrorText):
   context.writer.progressOf(context.group.id).failures.push(failure)
 }
 
-/** Returns the error for a consumer that cannot receive the record which is due next. `advice` says what can. */
+/** Returns the error for a consumer that cannot receive its group's next record. `advice` tells the user what to do. */
 export function largeRecordError(record: LargeRecord, advice: string): QuorateError {
   const { group, partition, offset, byteLength } = record
   const where =
