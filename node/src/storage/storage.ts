@@ -24,7 +24,13 @@ import type { Identity } from './folder/identity.ts'
 import { type StorageOptions, type StorageSettings, storageSettings } from './folder/options.ts'
 import type { StoredSecrets } from './folder/secret.ts'
 import type { DamageReport, LogHole } from './log/damage.ts'
-import { type LogEntry, type ShardId, type ShardKey, shardKey } from './log/log-entry.ts'
+import {
+  isLargeEntry,
+  type LogEntry,
+  type ShardId,
+  type ShardKey,
+  shardKey,
+} from './log/log-entry.ts'
 import type { LogMark, ShardLog } from './log/log-view.ts'
 import { DamageBook, damageOf } from './recovery/damage-reports.ts'
 import { type OpenedStore, openStoreSync } from './recovery/open.ts'
@@ -491,13 +497,13 @@ export class Storage {
    * follower cannot block itself.
    */
   isBehind(shard: ShardKey, { isCatchingUp, isApplying }: FollowerState): boolean {
-    const { pendingBytesMax, cacheBytesMax, unmovedBytesMax } = this.#settings
+    const { pendingBytesMax, unmovedBytesMax } = this.#settings
     const { walActor, segmentActor } = this.#parts
     // Catching up may use only half of each limit, so that it leaves room for new records.
     const share = isCatchingUp ? 0.5 : 1
     if (walActor.metrics.pendingBytes >= share * pendingBytesMax) return true
     // The cache cannot evict entries that have not been applied.
-    if (isApplying && this.#cache.bytes >= cacheBytesMax + pendingBytesMax) return true
+    if (isApplying && this.#cache.bytes >= this.#cache.limitBytes + pendingBytesMax) return true
     if (!walActor.files.hasBacklog(share * unmovedBytesMax) || segmentActor.needsSpace) return false
     const log = this.#replicas.get(shard)?.log
     if (log === undefined || log.commitIndex <= log.settled.index || log.holes().length > 0)
@@ -567,6 +573,7 @@ export class Storage {
     const before = log.cachedBytes
     this.#parts.walActor.metrics.pendingBytes += log.append(entries)
     this.#cache.added(log, log.cachedBytes - before)
+    if (entries.some(isLargeEntry)) this.#cache.widen()
     this.#cache.trim()
   }
 

@@ -82,6 +82,26 @@ describe('entries move before their WAL file is full', () => {
   })
 })
 
+describe('large entries', () => {
+  const options = { walFileBytes: 16 * mib, cacheBytesMax: 4 * mib }
+
+  test('move without pauses on an idle node, in durable pieces', () => {
+    const node = new TestNode('large-entry', options).open().run(1000)
+    const syncs = watchSyncs()
+    const entries = commit(node, 1, 7 * mib)
+    syncs.length = 0
+    expect(moved(node.run(70))).toBe(1)
+    expect(Math.max(...syncs)).toBeLessThanOrEqual(movePieceBytesMax)
+    expect(hashes(node.crash('power').open().readAll())).toEqual(hashes(entries))
+  })
+
+  test('stay cached until they have moved, up to three times the limit of the cache', () => {
+    const node = new TestNode('large-cached', options).open()
+    for (let count = 0; count < 5; count += 1) commit(node, 1, 3 * mib - kib)
+    expect(node.log().cachedFrom).toBe(2)
+  })
+})
+
 test.each([true, false])(
   'a segment bypasses the page cache unless its replica serves reads: %s',
   (servesReads) => {

@@ -74,6 +74,15 @@ describe('early eviction', () => {
     expect(written(newCache(), 100, 50).cachedBytes).toBe(32 * mib)
   })
 
+  test('returns to the usual limit once other entries have replaced a large one', () => {
+    const cache = newCache()
+    cache.widen()
+    written(cache, 95, 0)
+    expect(cache.bytes).toBe(95 * mib)
+    written(cache, 1, 0)
+    expect(cache.bytes).toBe(32 * mib)
+  })
+
   test('leaves a log its recent entries while other logs fill the cache', () => {
     const cache = newCache()
     written(cache, 10, 0)

@@ -4,7 +4,8 @@
 import { ActorSystem, keyedRandom } from '@quorate/actors'
 import { type SimulatedHost, Simulation } from '@quorate/actors/testing'
 import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
-import { chunksOf, encodeBatch, readBatchHeader, stampBatch } from '@quorate/protocol'
+import { chunksOf, readBatchHeader, stampBatch } from '@quorate/protocol'
+import { encodeBatchWithin, maxLargeBatchBytes } from '@quorate/protocol/private'
 import type { LogPoint } from '@quorate/raft'
 import { readThrough } from '../../src/storage/checkpoints/checkpoint-file.ts'
 import { type ClusterPlan, newPlan } from '../../src/storage/folder/plan.ts'
@@ -222,11 +223,15 @@ export function makeRecords(
   let offset = baseOffset
   for (const size of sizes) {
     const value = new Uint8Array(size).fill((offset * 7 + size) % 251)
-    const batch = encodeBatch([{ key: null, value, timestampMs: 1 }], {
-      producerId: -1,
-      producerEpoch: -1,
-      baseSequence: -1,
-    })
+    const batch = encodeBatchWithin(
+      [{ key: null, value, timestampMs: 1 }],
+      {
+        producerId: -1,
+        producerEpoch: -1,
+        baseSequence: -1,
+      },
+      maxLargeBatchBytes,
+    )
     const payload = stampBatch(chunksOf(batch), offset, term)
     const entry = makeEntry(before, {
       term,

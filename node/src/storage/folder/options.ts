@@ -21,7 +21,10 @@ export interface StorageOptions {
   readonly diskRetryMs?: number
   /** Free disk space below which new records are refused. 0 turns the check off. Default 256 MiB. */
   readonly diskReserveBytes?: number
-  /** Memory for caching the committed entries of all replicas. Default 32 MiB, or less on a node with little memory. */
+  /**
+   * Memory for caching the committed entries of all replicas. It is tripled while large records arrive. Default 32 MiB, or
+   * less on a node with little memory.
+   */
   readonly cacheBytesMax?: number
   /** Size of the WAL's write backlog at which new records are refused. Default 64 MiB, or less on a node with little memory. */
   readonly pendingBytesMax?: number

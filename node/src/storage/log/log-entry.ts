@@ -1,6 +1,7 @@
 // The type of a log entry, as it travels from admission to the disk, peers and readers. Its payload
 // is not copied: it refers to the chunks that arrived, or to the bytes that were read from disk.
 import type { Chunks } from '@quorate/protocol'
+import { maxFrameBytes } from '@quorate/protocol/private'
 import type { RaftEntry } from '@quorate/raft'
 
 /** The types of log entries. The numbers are stored on disk and sent to peers, so they must never change. */
@@ -57,6 +58,11 @@ export interface LogEntry extends RaftEntry {
 }
 
 /** Identifies a shard. The metadata shard is `{ topicId: 0, partition: 0 }`. */
+/** Returns true for an entry that is too large for an ordinary frame, which only a topic with large records has. */
+export function isLargeEntry({ payload }: LogEntry): boolean {
+  return payload.byteLength > maxFrameBytes
+}
+
 export interface ShardId {
   /** The index of the metadata entry that created the topic. It is never reused. */
   readonly topicId: number

@@ -15,7 +15,7 @@ import { create } from '../disk/replace-file.ts'
 import { segmentPath } from '../folder/layout.ts'
 import type { ManifestSegment } from '../folder/manifest.ts'
 import { entryHeaderBytes, writeEntryHeader } from '../log/entry-format.ts'
-import type { LogEntry } from '../log/log-entry.ts'
+import { isLargeEntry, type LogEntry } from '../log/log-entry.ts'
 import type { LogMark } from '../log/log-view.ts'
 import { TimestampReader } from '../log/record-timestamps.ts'
 import { Segment } from '../log-files/segment.ts'
@@ -30,7 +30,7 @@ import { SegmentIndexer } from '../log-files/segment-indexer.ts'
 import type { WalIdentity } from '../log-files/wal-file.ts'
 import { blockBytes } from '../log-files/wal-format.ts'
 import type { MovedConfiguration, ShardLogState } from '../shard-log/shard-log.ts'
-import type { MovePacer } from './move-pacer.ts'
+import { type MovePacer, movePieceBytesMax } from './move-pacer.ts'
 
 export interface MoveOptions {
   readonly disk: Disk
@@ -93,6 +93,11 @@ export class SegmentMove {
   #at: LogMark
   /** The maximum size of the write that is being gathered. */
   #pieceBytes = 0
+  /**
+   * True if the gathered bytes include a large entry, which is written without pauses. Large entries reach the WAL in
+   * bursts, so the pacer would take the node for idle in between, and let the move fall behind.
+   */
+  #hasLargeEntry = false
   #entries = 0
   #bytes = 0
   #configuration: MovedConfiguration | undefined
@@ -192,7 +197,10 @@ export class SegmentMove {
    */
   #fill(part: OpenPart): void {
     const { probe, pacer } = this.#options
-    if (this.#gatherer.byteLength <= blockBytes) this.#pieceBytes = pacer.pieceBytes
+    if (this.#gatherer.byteLength <= blockBytes) {
+      this.#pieceBytes = pacer.pieceBytes
+      this.#hasLargeEntry = false
+    }
     const from = { index: this.#at.index + 1 }
     const isSmall = probe.provoke('storage.move-piece-small')
     const bytes = isSmall ? 1 : this.#pieceBytes - this.#gatherer.byteLength
@@ -258,6 +266,7 @@ export class SegmentMove {
     this.#at = part.indexer.add(entry, this.#at, part.position + this.#gatherer.byteLength)
     writeEntryHeader(this.#gatherer.reserve(entryHeaderBytes), entry)
     for (const piece of entry.payload.pieces) this.#gatherer.add(piece)
+    this.#hasLargeEntry ||= isLargeEntry(entry)
     this.#entries += 1
     this.#bytes += entry.sizeBytes
     const { index, term, configuration } = entry
@@ -271,7 +280,7 @@ export class SegmentMove {
    */
   #write(part: OpenPart, pieces: readonly Uint8Array[], isLast: boolean, then: () => void): void {
     const { pacer } = this.#options
-    const { head, rest } = cut(pieces, this.#pieceBytes)
+    const { head, rest } = cut(pieces, this.#hasLargeEntry ? movePieceBytesMax : this.#pieceBytes)
     this.#inflatedBytes = this.#timestamps.inflatedBytes
     const { file, position } = part
     for (const piece of head) part.position += piece.byteLength
@@ -285,7 +294,7 @@ export class SegmentMove {
       },
       (error) => {
         if (error !== undefined) this.#abandon(part, error)
-        else if (isPaced) afterPause(() => this.#attempt(next))
+        else if (isPaced && !this.#hasLargeEntry) afterPause(() => this.#attempt(next))
         else next()
       },
     )

@@ -21,6 +21,11 @@ const droppedShare = 1 / 8
 const earlyFromShare = 1 / 4
 /** Early eviction leaves each log about this fraction of the limit, for followers and consumers that are slightly behind. */
 const recentShare = 1 / 16
+/**
+ * The factor by which the limit rises while large entries arrive. Two or three of them fill the usual cache, so they
+ * would be evicted before they have moved to a segment, and the move would have to read them from the WAL.
+ */
+const widenedFactor = 3
 
 export class EntryCache {
   readonly #bytesMax: number
@@ -29,6 +34,8 @@ export class EntryCache {
   #shares: Share[] = []
   #taken = 0
   #bytes = 0
+  /** The number of bytes that may still be added before the limit returns to `#bytesMax`. */
+  #widenedForBytes = 0
   /** The size of the cached entries that belong to dropped replicas but are still referenced from `#shares`. */
   #droppedBytes = 0
   /**
@@ -59,10 +66,20 @@ export class EntryCache {
     return this.#bytes
   }
 
+  get limitBytes(): number {
+    return this.#widenedForBytes > 0 ? widenedFactor * this.#bytesMax : this.#bytesMax
+  }
+
+  /** Raises the limit for a large entry, until enough other entries have been added to replace it. */
+  widen(): void {
+    this.#widenedForBytes = widenedFactor * this.#bytesMax
+  }
+
   /** Accounts for entries that a log has added to memory. */
   added(log: ShardLogState, bytes: number): void {
     if (bytes === 0) return
     this.#bytes += bytes
+    this.#widenedForBytes = Math.max(this.#widenedForBytes - bytes, 0)
     this.#shares.push({ log, bytes })
   }
 
@@ -106,7 +123,7 @@ export class EntryCache {
 
   trim(): void {
     let attempts = 0
-    const bytesMax = this.#probe.provoke('storage.cache-emptied') ? 0 : this.#bytesMax
+    const bytesMax = this.#probe.provoke('storage.cache-emptied') ? 0 : this.limitBytes
     while (this.#bytes + this.#earlyBytes > bytesMax && attempts < attemptsMax) {
       const share = this.#shares[this.#taken]
       if (share === undefined) return
