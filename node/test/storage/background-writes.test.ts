@@ -95,10 +95,10 @@ describe('large entries', () => {
     expect(hashes(node.crash('power').open().readAll())).toEqual(hashes(entries))
   })
 
-  test('stay cached until they have moved, up to three times the limit of the cache', () => {
+  test('stay cached for their move, although they exceed the usual limit of the cache', () => {
     const node = new TestNode('large-cached', options).open()
-    for (let count = 0; count < 5; count += 1) commit(node, 1, 3 * mib - kib)
-    expect(node.log().cachedFrom).toBe(2)
+    commit(node, 3, 3 * mib)
+    expect(node.log().cachedFrom).toBe(1)
   })
 })
 
