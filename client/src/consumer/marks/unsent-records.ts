@@ -12,6 +12,7 @@ import type { ConsumerCore } from '../../core/group/consumer-core.ts'
 import { groupLimits } from '../../core/group/group-limits.ts'
 import type { Lease } from '../../core/group/lease.ts'
 import type { TransactionRecord } from '../../core/transact/shares.ts'
+import { retriedTimeoutMs } from '../../core/transact/transaction.ts'
 import {
   type NoteTable,
   processCaller,
@@ -299,7 +300,7 @@ export class UnsentRecords {
 
   #commit(records: readonly TransactionRecord[]): Promise<void> {
     const { host, limits } = this.#client.environment
-    const untilMs = host.monotonicMs() + limits.callDeadlineMs
+    const untilMs = host.monotonicMs() + retriedTimeoutMs(limits, records, 0)
     return new Promise((resolve, reject) => {
       this.#client.transaction({ records, compression: 'none', untilMs }, (error) =>
         error === undefined ? resolve() : reject(error),

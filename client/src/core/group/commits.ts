@@ -14,7 +14,7 @@ import {
 import { Waiters } from '../base/waiters.ts'
 import type { TargetPartition } from '../transact/sender.ts'
 import type { TransactionRecord } from '../transact/shares.ts'
-import { Transaction, type TransactionParts } from '../transact/transaction.ts'
+import { retriedTimeoutMs, Transaction, type TransactionParts } from '../transact/transaction.ts'
 import type { ConsumerListener, ConsumerSettings } from './consumer-settings.ts'
 import { isCommitting, type Lease, type Verdict, type Work } from './lease.ts'
 import type { PrefetchBuffer } from './prefetch-buffer.ts'
@@ -26,6 +26,8 @@ interface Commit {
   readonly untilMs: number
   records: readonly TransactionRecord[] | undefined
   transaction: Transaction | undefined
+  /** The monotonic time at which the first transaction began. */
+  beganMs?: number
 }
 
 export class AckCommits {
@@ -140,7 +142,9 @@ export class AckCommits {
       home: this.#homeOf(lease),
       ack: { session: session.id, member, term, token, offset },
     }
-    const untilMs = host.monotonicMs() + limits.callDeadlineMs
+    const nowMs = host.monotonicMs()
+    commit.beganMs ??= nowMs
+    const untilMs = nowMs + retriedTimeoutMs(limits, records, nowMs - commit.beganMs)
     const request = { records, compression: 'none', untilMs, message } as const
     commit.transaction = new Transaction(this.#parts, request, (error) => this.#ended(lease, error))
     commit.transaction.begin()

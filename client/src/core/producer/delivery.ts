@@ -14,6 +14,7 @@ import {
   encodeWriteRequest,
   errorByCode,
   isCarried,
+  maxBatchBytes,
   QuorateError,
   type WriteResult,
 } from '@quorate/protocol'
@@ -231,9 +232,13 @@ export class Delivery {
       }),
     )
     const isHasty = environment.probe.provoke('client.write-timeout-early')
+    // A large batch also gets the time that its earlier attempts took. On a slow path, each attempt queues behind
+    // them, so a fixed timeout would end all of them too early.
+    const large = batches.find(({ bytes }) => bytes.byteLength > maxBatchBytes)
+    const spentMs = large === undefined ? 0 : Math.ceil(sentMs - large.firstSentMs)
     const timeoutMs = isHasty
       ? limits.silenceMs
-      : limits.writeTimeoutMs + transferMs(payload.byteLength)
+      : limits.writeTimeoutMs + transferMs(payload.byteLength) + spentMs
     connections.request(address, writeSubject, payload, timeoutMs, (failure, reply) => {
       this.#completed(attempt, failure, reply)
     })

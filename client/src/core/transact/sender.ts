@@ -12,6 +12,7 @@ import {
   errorByCode,
   heldLimits,
   isCarried,
+  maxBatchBytes,
   type PartitionName,
   QuorateError,
   slowedDetail,
@@ -393,7 +394,7 @@ class TransactLane {
       silence.forget(request)
       if (failure === 'timeout') {
         for (const each of submissions)
-          each.attemptMs = Math.min(2 * timeoutMs, transactLimits.attemptMsMax)
+          each.attemptMs = Math.min(2 * timeoutMs, attemptMsMaxOf(each.operation))
       }
       this.#answered(request, replyTo(request, failure, message))
     })
@@ -472,4 +473,10 @@ function replyTo(
   } catch {
     return all('QUORATE_TIMEOUT', `${address} sent an unreadable reply`)
   }
+}
+
+/** Returns the longest wait for a reply. A large batch may need all the time of its transaction on a slow path. */
+function attemptMsMaxOf(operation: TransactOperation): number {
+  const isLarge = 'batch' in operation && operation.batch.byteLength > maxBatchBytes
+  return isLarge ? heldLimits.timeoutMs : transactLimits.attemptMsMax
 }

@@ -8,13 +8,17 @@ import {
   type Compression,
   type ErrorCode,
   emptyChunks,
+  heldLimits,
   QuorateError,
   type TransactionAck,
   type TransactOperation,
   type Verdict,
 } from '@quorate/protocol'
+import { sizeOf, transferMs } from '@quorate/protocol/private'
+import type { ClientLimits } from '../../common/limits.ts'
 import { clockLimits } from '../cluster/cluster-clock.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
+import { isLargeRecord } from '../cluster/record-sizes.ts'
 import type { Placement } from './placement.ts'
 import type { Submission, Submitted, TargetPartition, TransactSender } from './sender.ts'
 import { type PartitionShare, partsOf, type TransactionRecord } from './shares.ts'
@@ -229,6 +233,21 @@ export class Transaction {
     this.#done = undefined
     done?.(error, readable)
   }
+}
+
+/**
+ * Returns the timeout of a transaction that the client itself retries. One with large records also gets the time that
+ * its earlier attempts took, which is `spentMs`, so that it eventually succeeds on a slow path.
+ */
+export function retriedTimeoutMs(
+  { callDeadlineMs }: ClientLimits,
+  records: readonly TransactionRecord[],
+  spentMs: number,
+): number {
+  const sizes = records.map((record) => sizeOf(record)).filter(isLargeRecord)
+  if (sizes.length === 0) return callDeadlineMs
+  const extraMs = transferMs(sizes.reduce((sum, size) => sum + size)) + Math.ceil(spentMs)
+  return Math.min(callDeadlineMs + extraMs, heldLimits.timeoutMs)
 }
 
 function larger(one: PartitionShare, other: PartitionShare): PartitionShare {

@@ -87,7 +87,9 @@ function* cancelRecord(
   let isUncertain = false
   for (;;) {
     const [result] = yield* waitFor<readonly TransactResult[]>((resume) =>
-      transactAt(context, shard, [{ kind: 'cancel', number }], resume, request.caller),
+      transactAt(context, shard, [{ kind: 'cancel', number }], resume, {
+        onBehalfOf: request.caller,
+      }),
     )
     if (typeof result === 'string') return { cancelled: result === 'aborted' }
     const { error, detail } = required(result, 'each operation has a result')

@@ -22,7 +22,6 @@ import {
   timerName,
   timersLevel,
   transactNeeds,
-  transferMs,
   validateNativeBatch,
 } from '@quorate/protocol/private'
 import type { AuditActor } from '../../api/caller.ts'
@@ -339,7 +338,8 @@ const attemptMs = 1500
 export function otherPartitions(context: () => TransactContext): OtherPartitions {
   let deciding: DecidingTopics | undefined
   return {
-    transact: (shard, operations, done) => transactAt(context(), shard, operations, done),
+    transact: (shard, operations, done, extraMs = 0) =>
+      transactAt(context(), shard, operations, done, { extraMs }),
     mayDecide: (topicId) => {
       deciding ??= new DecidingTopics(context())
       return deciding.mayDecide(topicId)
@@ -347,13 +347,20 @@ export function otherPartitions(context: () => TransactContext): OtherPartitions
   }
 }
 
-/** Sends the operations once to the partition's leader. `onBehalfOf` is the client that has asked for them, if any. */
+interface TransactOptions {
+  /** The client that has asked for the operations, if any. */
+  readonly onBehalfOf?: AuditActor
+  /** The time that is added to the timeout of the request. */
+  readonly extraMs?: number
+}
+
+/** Sends the operations once to the partition's leader. */
 export function transactAt(
   context: TransactContext,
   shard: ShardId,
   operations: readonly TransactOperation[],
   done: Transacted,
-  onBehalfOf?: AuditActor,
+  { onBehalfOf, extraMs = 0 }: TransactOptions,
 ): void {
   if (lacksPartition(context, shard)) {
     // Either this node's metadata lags, or the partition was lost with the end of the metadata log in a salvage. A lost
@@ -372,14 +379,10 @@ export function transactAt(
   }
   const topicId = context.cluster.topicIds.toClient(shard.topicId)
   const body = { topicId, partition: shard.partition, operations }
-  const byteLength = operations.reduce(
-    (sum, each) => sum + ('batch' in each ? each.batch.byteLength : 0),
-    0,
-  )
   context.peers.invoke(
     leader,
     { verb: 'transact', topic: '', group: '', body, onBehalfOf },
-    attemptMs + transferMs(byteLength),
+    attemptMs + extraMs,
     (outcome) =>
       done('value' in outcome ? outcome.value.results : allRefused(operations, 'QUORATE_TIMEOUT')),
   )

@@ -37,6 +37,7 @@ import type { Failure } from '../cursors/failures.ts'
 import { rangesOf } from '../cursors/offset-set.ts'
 import { heldBytesMax } from '../held/held-bytes.ts'
 import type { LedHolds, NodeHolds, OtherPartitions } from '../held/node-holds.ts'
+import type { OwnTransaction } from '../held/own-transaction-ids.ts'
 import { transactOne } from '../held/transact-queue.ts'
 import type { GroupContext, LedPartition } from '../leases/group-context.ts'
 import { mayBeLarge } from '../leases/large-records.ts'
@@ -150,10 +151,10 @@ export class Mover {
       bytesMax: heldBytesMax(target.config),
       copyBytesMax: level.has(kafkaLevel) ? maxStoredBatchBytes : maxLetterBatchBytes,
     })
-    const id = held.ownIds.next(moves.draw, copies.batch.byteLength)
+    const own = held.ownIds.next(moves.draw, copies.batch.byteLength)
     const to = { topicId: target.id, partition: 0 }
-    const result = yield* runMove({ held, writer, others }, { ...copies, id, groupId, to })
-    if (result === 'aborted') held.ownIds.aborted(id)
+    const result = yield* runMove({ held, writer, others }, { ...copies, own, groupId, to })
+    held.ownIds.ended(own, result)
     const failure = failureOf(result)
     if (failure !== undefined) throw failure
   }
@@ -247,7 +248,7 @@ function fits(copy: RecordInput, bytesMax: number): boolean {
 }
 
 interface Move extends Copies {
-  readonly id: string
+  readonly own: OwnTransaction
   readonly groupId: number
   readonly to: ShardId
 }
@@ -265,14 +266,15 @@ interface Coordinator {
  */
 function* runMove(coordinator: Coordinator, move: Move): Task<TransactResult> {
   const { held, others } = coordinator
-  const { id, to, batch } = move
+  const { own, to, batch } = move
+  const { id, extraMs } = own
   const { shard } = held.leadership.host
   const commit = { kind: 'commit', id, settle: () => settle(coordinator, move) } as const
   // A replayed record is already in `$dlq.<group>`, so the transaction involves no other partition.
   if (to.topicId === shard.topicId)
     return yield* transactOne((done) => held.transact([{ ...commit, others: [], batch }], done))
   const hold = { kind: 'hold', id, home: shard, part: 0, parts: 1, batch } as const
-  const state = yield* transactOne((done) => others.transact(to, [hold], done))
+  const state = yield* transactOne((done) => others.transact(to, [hold], done, extraMs))
   if (state !== 'open') return state
   const result = yield* transactOne((done) =>
     held.transact([{ ...commit, others: [to], batch: emptyChunks }], done),

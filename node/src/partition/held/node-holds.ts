@@ -98,8 +98,14 @@ export interface OtherPartitions {
   /**
    * Sends the operations once to that partition's leader, on any node. QUORATE_UNKNOWN_TOPIC means that the
    * topic is permanently gone. `done` may be called synchronously, or from outside the partition actor.
+   * `extraMs` extends the timeout of the request, so that large batches have time to arrive.
    */
-  transact(shard: ShardId, operations: readonly TransactOperation[], done: Transacted): void
+  transact(
+    shard: ShardId,
+    operations: readonly TransactOperation[],
+    done: Transacted,
+    extraMs?: number,
+  ): void
   /**
    * Returns whether this topic's partitions may coordinate transactions. The metadata log must first mark the
    * topic as a coordinator, so that deleting it waits for its commits. If the mark is missing, this call

@@ -75,22 +75,22 @@ export function* runForward(leadership: LeaderContext, forward: Forward): Task {
   }
   const shares = sharesOf(forward, home.partition)
   const byteLength = shares.reduce((sum, { batch }) => sum + batch.byteLength, 0)
-  const id = held.ownIds.next(target.draw, byteLength)
+  const own = held.ownIds.next(target.draw, byteLength)
+  const { id, extraMs } = own
   const participants = shares.map(({ shard }) => shard)
   const giveUp = (result: TransactResult): never => {
-    if (result === 'aborted') held.ownIds.aborted(id)
     for (const shard of participants) others.transact(shard, [{ kind: 'drop', id }], () => {})
     throw errorOf(result)
   }
   const hold = { kind: 'hold', id, home, part: 0, parts: 1 } as const
   const holds = shares.map(({ shard, batch }) =>
-    transactOne((done) => others.transact(shard, [{ ...hold, batch }], done)),
+    transactOne((done) => others.transact(shard, [{ ...hold, batch }], done, extraMs)),
   )
   const refusal = (yield* all(holds)).find((result) => result !== 'open')
-  if (refusal !== undefined) giveUp(refusal)
   const commit = { kind: 'commit', id, others: participants, batch: emptyChunks, settle } as const
-  const result = yield* transactOne((done) => held.transact([commit], done))
-  if (result === 'aborted' || result === 'lease-lost') giveUp(result)
+  const result = refusal ?? (yield* transactOne((done) => held.transact([commit], done)))
+  held.ownIds.ended(own, result)
+  if (refusal !== undefined || result === 'aborted' || result === 'lease-lost') giveUp(result)
   if (result !== 'committed' && result !== 'releasing') throw errorOf(result)
 }
 
