@@ -83,6 +83,23 @@ describe('a peer at the NATS door', () => {
     expect(acceptor.closed).toBe(1)
   })
 
+  test('whose frame arrives slowly keeps hearing from this side, although its PINGs wait behind the frame', () => {
+    const acceptor = new RecordingAcceptor()
+    const door = new MemoryDoor({ acceptor })
+    const link = door.link()
+    link.say(`${connect}PUB $Q.mesh.n1 60\r\n`)
+    link.heard()
+    for (let tens = 0; tens < 6; tens += 1) {
+      for (let second = 0; second < 10; second += 1) {
+        link.say('x')
+        door.pass(1000)
+      }
+      expect(link.heard()).toMatch(/^(PING\r\n){1,2}$/)
+    }
+    link.say('\r\nPING\r\nPONG\r\n')
+    expect([link.heard(), acceptor.frames]).toEqual(['PONG\r\n', ['x'.repeat(60)]])
+  })
+
   test('finds no way in where no mesh is', () => {
     const link = new MemoryDoor().link()
     link.say(connect)

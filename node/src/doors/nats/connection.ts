@@ -46,6 +46,9 @@ const errorTexts: Readonly<Record<ProtocolErrorKind, string | undefined>> = {
   malformed: undefined,
 }
 
+/** A connection counts as receiving for this long after its last byte. */
+const receivingMs = 1000
+
 export class NatsConnection implements LinkHandlers {
   readonly #context: DoorContext
   readonly #link: NetworkLink
@@ -62,6 +65,8 @@ export class NatsConnection implements LinkHandlers {
   #heardMs: number
   /** The number of PINGs sent since the last byte was received. */
   #pingsMissed = 0
+  /** When the last PING arrived, or a peer was last sent a PING in place of a PONG. */
+  #answeredMs: number
   /** True once the first PONG has been sent. That PONG is followed by an INFO if the client accepts INFO updates. */
   #pongSent = false
   /** True once the link has closed. Input that has arrived before is still served in its turn. */
@@ -82,6 +87,7 @@ export class NatsConnection implements LinkHandlers {
     this.#gone = gone
     this.#acceptedMs = context.monotonicMs()
     this.#heardMs = this.#acceptedMs
+    this.#answeredMs = this.#acceptedMs
     this.#parser = this.#createParser()
     this.#entrance = new Entrance(context, link, this.#parser, nonce, {
       admit: (authentication, sent) => this.#admit(authentication, sent),
@@ -173,6 +179,7 @@ export class NatsConnection implements LinkHandlers {
       state.conversation.checkDeadline(nowMs)
       if (state.conversation.largeRequest.isOverdue(nowMs)) this.end('stale', 'Stale Connection')
     }
+    if (state.kind === 'peer') this.#reassurePeer(nowMs)
     const intervalMs = state.kind === 'peer' ? limits.peerPingIntervalMs : limits.pingIntervalMs
     if (nowMs - this.#heardMs < intervalMs * (this.#pingsMissed + 1)) return
     if (this.#pingsMissed >= limits.pingsMissedMax) {
@@ -180,6 +187,17 @@ export class NatsConnection implements LinkHandlers {
       return
     }
     this.#pingsMissed += 1
+    this.#link.write(natsWriter.ping())
+  }
+
+  /**
+   * Sends a PING to a peer whose bytes keep arriving although its PINGs do not. They are queued behind a large frame on
+   * a slow path, and the peer would close a link on which it hears nothing.
+   */
+  #reassurePeer(nowMs: number): void {
+    const isReceiving = nowMs - this.#heardMs <= receivingMs
+    if (!isReceiving || nowMs - this.#answeredMs < this.#context.limits.peerPingIntervalMs) return
+    this.#answeredMs = nowMs
     this.#link.write(natsWriter.ping())
   }
 
@@ -309,6 +327,7 @@ export class NatsConnection implements LinkHandlers {
 
   #ping(): void {
     const { conversation } = this
+    this.#answeredMs = this.#heardMs
     if (conversation !== undefined) conversation.whenKnown(() => this.#pong())
     else if (this.#entrance.awaitsLogin) this.#entrance.refuse()
     else this.#link.write(natsWriter.pong())
