@@ -333,7 +333,7 @@ export class BrokerNode {
       level,
       age,
       mesh: this.#mesh,
-      repairSource: { storage: parts.storage, admits: (bytes) => parts.pacer.admits(bytes) },
+      repairSource: { storage: parts.storage, pacer: parts.pacer },
     }
     this.#dispatch = createDispatch(this.#context, {
       defect: (verb, error) => journal.defect(verb, error),

@@ -10,6 +10,7 @@ import { limits } from '../limits/limits.ts'
 import { chunkBytes } from '../storage/checkpoints/checkpoint.ts'
 import type { Storage } from '../storage/storage.ts'
 import { type EntriesWanted, encodeEntries, encodeRetired } from './repair-codec.ts'
+import type { SnapshotPacer } from './snapshot-pacer.ts'
 import { encodeStatePiece, type StateWanted } from './state-codec.ts'
 
 /** Fetches from one peer. `done` is called asynchronously, with undefined if there is no usable reply. */
@@ -21,8 +22,8 @@ export type PeerFetch<Wanted, Answer> = (
 
 export interface RepairSource {
   readonly storage: Pick<Storage, 'logOf' | 'readCheckpoint'>
-  /** Returns true if the node's rate limit allows sending this many bytes now. */
-  admits(bytes: number): boolean
+  /** The node's rate limit. */
+  readonly pacer: Pick<SnapshotPacer, 'admits' | 'correct'>
 }
 
 type RepairMethod<Wanted> = PeerMethod<Wanted, Chunks, { readonly repairSource: RepairSource }>
@@ -73,7 +74,7 @@ export function fetchOver<Wanted, Answer>(
 }
 
 function serveEntries(
-  { storage, admits }: RepairSource,
+  { storage, pacer }: RepairSource,
   wanted: EntriesWanted,
   done: Respond<Chunks>,
 ): void {
@@ -87,19 +88,22 @@ function serveEntries(
     done({ value: encodeRetired(log.start.index) })
     return
   }
-  if (!admits(limits.repairBytesMax)) {
+  if (!pacer.admits(limits.repairBytesMax)) {
     done({ error: new QuorateError('QUORATE_OVERLOADED', 'the rate limit for repairs is reached') })
     return
   }
   const limit = { index: Math.min(lastIndex, log.lastIndex), bytes: limits.repairBytesMax }
   log.read({ index: fromIndex }, limit, (error, _previous, entries) => {
     const whole = error === undefined ? entries.filter(({ missing }) => missing !== true) : []
-    done({ value: encodeEntries(whole[0]?.index === fromIndex ? whole : []) })
+    const value = encodeEntries(whole[0]?.index === fromIndex ? whole : [])
+    // The size is known only now. A reply has at least one entry, so it can be far above `repairBytesMax`.
+    pacer.correct(limits.repairBytesMax, value.byteLength)
+    done({ value })
   })
 }
 
 function serveState(
-  { storage, admits }: RepairSource,
+  { storage, pacer }: RepairSource,
   wanted: StateWanted,
   done: Respond<Chunks>,
 ): void {
@@ -110,7 +114,7 @@ function serveState(
     done({ value: encodeStatePiece(undefined) })
     return
   }
-  if (!admits(chunkBytes)) {
+  if (!pacer.admits(chunkBytes)) {
     done({ error: new QuorateError('QUORATE_OVERLOADED', 'the rate limit for repairs is reached') })
     return
   }

@@ -34,6 +34,11 @@ export class SnapshotPacer {
     return true
   }
 
+  /** Replaces an estimate that `admits` has counted with the number of bytes that were really sent. */
+  correct(estimatedBytes: number, sentBytes: number): void {
+    this.#available += estimatedBytes - sentBytes
+  }
+
   /**
    * Returns true if a piece of a backup may be sent now. While a repair or snapshot is running, backups get one piece a
    * second, so that even a repair that never ends cannot stop them.

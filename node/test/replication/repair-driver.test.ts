@@ -4,6 +4,7 @@ import { chunksOf } from '@quorate/protocol'
 import { matches, validated } from '@quorate/protocol/private'
 import type { LogPoint } from '@quorate/raft'
 import { beforeEach, describe, expect, test } from 'vitest'
+import { limits } from '../../src/limits/limits.ts'
 import {
   decodeEntries,
   decodeFound,
@@ -13,6 +14,7 @@ import {
 } from '../../src/replication/repair-codec.ts'
 import { peerNodes, RepairDriver } from '../../src/replication/repair-driver.ts'
 import { entriesMethod } from '../../src/replication/repair-methods.ts'
+import { SnapshotPacer } from '../../src/replication/snapshot-pacer.ts'
 import { makeEntry } from '../../src/storage/log/entry-format.ts'
 import { EntryType, type LogEntry } from '../../src/storage/log/log-entry.ts'
 import type { LogHole, ShardLog } from '../../src/storage/storage.ts'
@@ -317,7 +319,9 @@ test('what a peer keeps no more is told, and the next peer asked', () => {
 })
 
 describe('a node that is asked', () => {
-  function ask(body: object, admits = true) {
+  const stoppedClock = { monotonicMs: () => 0, wallMs: () => 0 }
+
+  function ask(body: object, pacer = new SnapshotPacer(stoppedClock), entries = good) {
     const log = {
       start: { index: 1 },
       firstIndex: 2,
@@ -326,11 +330,11 @@ describe('a node that is asked', () => {
         from: { index: number },
         limit: { index: number },
         done: (error: undefined, previous: LogPoint, entries: readonly LogEntry[]) => void,
-      ) => done(undefined, good[from.index - 2]!, good.slice(from.index - 1, limit.index)),
+      ) => done(undefined, good[from.index - 2]!, entries.slice(from.index - 1, limit.index)),
     }
     const logOf = (key: string) => (key === '5-0' ? (log as never) : undefined)
     let reply: unknown
-    const repairSource = { storage: { logOf, readCheckpoint: () => {} }, admits: () => admits }
+    const repairSource = { storage: { logOf, readCheckpoint: () => {} }, pacer }
     entriesMethod.serve(
       { repairSource },
       validated(entriesMethod.request, body, 'body'),
@@ -366,8 +370,23 @@ describe('a node that is asked', () => {
   test('refuses what is no question, and what is too much for now', () => {
     expect(matches(entriesMethod.request, { group: 5, fromIndex: 1, lastIndex: 2 })).toBe(false)
     expect(matches(entriesMethod.request, { group: '5-0', fromIndex: 3, lastIndex: 2 })).toBe(false)
-    expect(ask({ group: '5-0', fromIndex: 3, lastIndex: 6 }, false).code).toBe('QUORATE_OVERLOADED')
+    const spent = new SnapshotPacer(stoppedClock)
+    spent.admits(limits.snapshotBytesPerSecond)
+    expect(ask({ group: '5-0', fromIndex: 3, lastIndex: 6 }, spent).code).toBe('QUORATE_OVERLOADED')
   })
+
+  test.each([256 * 1024, 16 * 1024 * 1024])(
+    'counts replies of %i bytes toward its rate limit at their size',
+    (size) => {
+      const pacer = new SnapshotPacer(stoppedClock)
+      const payload = chunksOf(new Uint8Array(size))
+      const entries = good.map((entry) => ({ ...entry, payload }))
+      const wanted = { group: '5-0', fromIndex: 3, lastIndex: 3 }
+      let replies = 0
+      while (ask(wanted, pacer, entries).code === undefined) replies += 1
+      expect(replies).toBe(Math.ceil(limits.snapshotBytesPerSecond / size))
+    },
+  )
 
   test('never answers with less than entries: cut or foreign bytes are none', () => {
     const { pieces } = encodeEntries(good.slice(0, 2))
