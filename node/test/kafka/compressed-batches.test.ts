@@ -4,7 +4,7 @@ import { batchHeaderBytes, chunksOf, decodeBatch, type WalkedBatch } from '@quor
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { Caller } from '../../src/api/caller.ts'
 import { kafkaErrors } from '../../src/api/kafka-errors.ts'
-import { checkCompressed } from '../../src/handlers/kafka/compressed-batches.ts'
+import { validateBatches } from '../../src/handlers/kafka/batch-validation.ts'
 import { BatchDecoder } from '../../src/partition/decoding/batch-decoder.ts'
 import { inflater } from '../../src/partition/decoding/inflater.io.ts'
 import { runTask } from '../../src/scheduling/task.ts'
@@ -26,7 +26,7 @@ function refusalOf(batch: Uint8Array, peer = 'a'): Promise<string | undefined> {
   return new Promise((resolve, failed) =>
     runTask(
       { host, failed },
-      checkCompressed({ shares, decoder }, caller, [chunks], false),
+      validateBatches({ shares, decoder }, caller, [chunks], false),
       (all) => {
         const refusal = all.get(chunks)
         resolve(refusal && `${refusal.code} ${refusal.detail}`)

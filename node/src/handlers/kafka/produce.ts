@@ -28,11 +28,11 @@ import type { Needs } from '../common/context.ts'
 import { writeRefusal } from '../common/topic-lookup.ts'
 import { shownError } from '../common/visibility.ts'
 import {
+  batchesToValidate,
   type CheckContext,
-  checkCompressed,
-  compressedBatchesOf,
   type Refusals,
-} from './compressed-batches.ts'
+  validateBatches,
+} from './batch-validation.ts'
 import { attempt, type KafkaCall } from './operations.ts'
 import {
   confirmedPosition,
@@ -86,13 +86,13 @@ function* locateAndWrite(context: Context, request: Request, respond: Respond): 
   const { session } = request.exchange
   const { writes } = request.body
   const partitions = yield* locate(context, request, 'produce', writes)
-  const compressed = yield* compressedBatchesOf(writes, partitions)
-  if (compressed.length === 0 && session.lastStarted?.hasFired !== false) {
+  const unchecked = yield* batchesToValidate(writes, partitions)
+  if (unchecked.length === 0 && session.lastStarted?.hasFired !== false) {
     yield* writeAll(context, request, respond, partitions)
     return
   }
   const scope = { host: context.host, failed: request.abort }
-  runTask(scope, checkAndWrite(context, request, respond, partitions, compressed))
+  runTask(scope, checkAndWrite(context, request, respond, partitions, unchecked))
 }
 
 /** Checking a batch can take many turns, during which the connection's later requests must not overtake it. */
@@ -101,7 +101,7 @@ function* checkAndWrite(
   request: Request,
   respond: Respond,
   partitions: readonly (LocalPartition | number)[],
-  compressed: readonly Chunks[],
+  unchecked: readonly Chunks[],
 ): Task {
   const { caller } = request
   const { session } = request.exchange
@@ -109,7 +109,7 @@ function* checkAndWrite(
   session.lastStarted = started
   try {
     if (earlier !== undefined) yield* earlier.wait()
-    const refusals = yield* checkCompressed(context, caller, compressed, false)
+    const refusals = yield* validateBatches(context, caller, unchecked, false)
     yield* context.shares.paced(caller, writeAll(context, request, respond, partitions, refusals))
   } finally {
     started.fire()
@@ -139,9 +139,9 @@ function* lookUpAndWrite(context: Context, request: HoldRequest, respond: Respon
     )
     const shards = partitions.flatMap((local) => (typeof local === 'number' ? [] : shardOf(local)))
     const transactionOf = yield* lookUpTransaction(context, transactionalId, shards)
-    const compressed = yield* context.shares.paced(caller, compressedBatchesOf(writes, partitions))
+    const unchecked = yield* context.shares.paced(caller, batchesToValidate(writes, partitions))
     if (earlier !== undefined) yield* earlier.wait()
-    const refusals = yield* checkCompressed(context, caller, compressed, true)
+    const refusals = yield* validateBatches(context, caller, unchecked, true)
     yield* context.shares.paced(
       caller,
       writeAll(context, request, respond, partitions, refusals, transactionOf),

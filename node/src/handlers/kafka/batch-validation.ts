@@ -30,24 +30,24 @@ export type Refusals = ReadonlyMap<Chunks, QuorateError>
 const compressionPosition = 22
 
 /** Returns the compressed and the large batches of the writes, except those that will be refused in any case. */
-export function* compressedBatchesOf(
+export function* batchesToValidate(
   writes: readonly { readonly batch: Chunks }[],
   partitions: readonly (LocalPartition | number)[],
 ): Steps<Chunks[]> {
-  const compressed: Chunks[] = []
+  const unchecked: Chunks[] = []
   for (const [index, { batch }] of writes.entries()) {
     if (index > 0) yield
     const local = partitions[index]
     if (typeof local !== 'object' || batch.byteLength < batchHeaderBytes) continue
     if (batch.byteLength > kafkaBatchLimit(local.topic.config)) continue
     const [byte = 0] = joinChunks(sliceChunks(batch, compressionPosition, compressionPosition + 1))
-    if ((byte & 7) !== 0 || batch.byteLength > maxKafkaBatchBytes) compressed.push(batch)
+    if ((byte & 7) !== 0 || batch.byteLength > maxKafkaBatchBytes) unchecked.push(batch)
   }
-  return compressed
+  return unchecked
 }
 
-/** Validates the batches that `compressedBatchesOf` has returned completely. */
-export function* checkCompressed(
+/** Validates every record in the batches that `batchesToValidate` has returned. */
+export function* validateBatches(
   context: CheckContext,
   caller: Caller,
   batches: readonly Chunks[],
@@ -56,7 +56,7 @@ export function* checkCompressed(
   const { shares, decoder } = context
   const refusals = new Map<Chunks, QuorateError>()
   if (batches.length === 0) return refusals
-  const steps = checkSmall(context, batches, isTransactional, refusals)
+  const steps = validateOnEventLoop(context, batches, isTransactional, refusals)
   // Unlike `paced`, this does not take the first step in a turn that is spent, because that step may inflate 2 MiB.
   const large = yield* resultOf<readonly Chunks[]>((resume) =>
     shares.run(caller, () =>
@@ -78,7 +78,7 @@ export function* checkCompressed(
 }
 
 /** Adds to `refusals`, and returns the batches that are too large to be inflated on the event loop. */
-function* checkSmall(
+function* validateOnEventLoop(
   { decoder }: CheckContext,
   batches: readonly Chunks[],
   isTransactional: boolean,
