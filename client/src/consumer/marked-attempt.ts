@@ -4,10 +4,11 @@
 // earlier attempt already saved the mark, the handler is skipped, and the records in that mark are sent.
 // marks/unsent-records.ts sends them if the message is never acknowledged.
 import { QuorateError, type Verdict } from '@quorate/protocol'
-import { cancellingDueMs } from '@quorate/protocol/private'
+import { cancellingDueMs, sizeOf } from '@quorate/protocol/private'
 import { abortable } from '../common/abort.ts'
 import { invalid, shown } from '../common/arguments.ts'
 import type { ClientCore } from '../core/client-core.ts'
+import { isLargeRecord } from '../core/cluster/record-sizes.ts'
 import type { ConsumerCore } from '../core/group/consumer-core.ts'
 import type { Lease } from '../core/group/lease.ts'
 import { isDeploymentFault } from '../core/group/refused-sends.ts'
@@ -188,9 +189,10 @@ export class MarkedAttempt<Value> {
     await this.#call
     let sends = await collector.end()
     if (sends.length > 0 && lease.state === 'started') sends = await this.#checked(sends)
-    // The due times come from `#checked`, which is skipped after the lease is lost. A mark cannot be saved without
-    // them.
-    else if (sends.some(isDelayed)) throw new QuorateError('QUORATE_LEASE_LOST', lease.id)
+    // `#checked` is skipped after the lease is lost. A mark cannot be saved without the due times that it gives, or
+    // with a record that may be too large for its topic.
+    else if (sends.some((each) => isDelayed(each) || isLargeRecord(sizeOf(each))))
+      throw new QuorateError('QUORATE_LEASE_LOST', lease.id)
     if (sends.length > 0) {
       this.#note = { key: unsent.keyOf(lease, maker, markKey), markKey }
       unsent.add(this.#note.key)
@@ -205,8 +207,8 @@ export class MarkedAttempt<Value> {
   }
 
   /**
-   * Checks that every record's topic and partition exist, and that the cluster accepts its delay. Otherwise the
-   * store would commit a record that can never be sent. Returns the records with their due times.
+   * Checks that every record's topic and partition exist, and that the cluster accepts its size and delay. Otherwise
+   * the store would commit a record that can never be sent. Returns the records with their due times.
    */
   async #checked(sends: readonly TransactionRecord[]): Promise<readonly TransactionRecord[]> {
     const { placement, environment } = this.#marking.client

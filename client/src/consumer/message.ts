@@ -163,7 +163,6 @@ export class GivenMessage<Value> implements Message<Value> {
   static collecting(message: GivenMessage<unknown>): Collector {
     message.#collector ??= new Collector(
       message.#clock,
-      message.#lease.run.member.owner.sizes,
       transactionSpans(message.#lease.run.member.owner.tracing),
     )
     return message.#collector

@@ -30,7 +30,6 @@ import {
 export class ClientCore {
   readonly environment: CoreEnvironment
   readonly clock: ClusterClock
-  readonly sizes: RecordSizes
   readonly placement: Placement
   readonly line: TransactSender
   /** Sends one request to a chosen node, without retries. */
@@ -81,8 +80,8 @@ export class ClientCore {
     const calls = new Calls(environment, connections)
     this.#nodeRequests = new NodeRequests(connections)
     this.clock = new ClusterClock(environment, connections, calls)
-    this.sizes = new RecordSizes(calls)
-    const { clock, sizes } = this
+    const sizes = new RecordSizes(calls)
+    const { clock } = this
     const parts = { environment, connections, routing, silence, calls, clock, sizes }
     this.placement = new Placement(parts)
     this.line = new TransactSender(parts)

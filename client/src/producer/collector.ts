@@ -8,12 +8,7 @@ import { cancellingDueMs, sizeOf, timerKey, timerName } from '@quorate/protocol/
 import { invalid, isGiven, shown } from '../common/arguments.ts'
 import type { Duration } from '../common/duration.ts'
 import { checkOptions, type KnownOptions, refuseUnknown } from '../common/options.ts'
-import {
-  impossibleSize,
-  isLargeRecord,
-  type RecordSizes,
-  topicSizeRefusal,
-} from '../core/cluster/record-sizes.ts'
+import { impossibleSize } from '../core/cluster/record-sizes.ts'
 import { isDelayed, type TransactionRecord } from '../core/transact/shares.ts'
 import { transactLimits } from '../core/transact/transact-limits.ts'
 import { checkOneTopic, checkValid, isLater, type Topic } from '../records/topic.ts'
@@ -99,12 +94,11 @@ export class Collector {
   /** The spans of the sends, if tracing is on. The owner of the collector must end them. */
   readonly spans: TransactionSpans | undefined
   readonly #clock: Clock
-  readonly #sizes: RecordSizes
   readonly #records: TransactionRecord[] = []
   /** The delayed records. They join `#records` when the collector is closed, because their delays count from then. */
   #delayed: TransactionRecord[] | undefined
   #sizeBytes = 0
-  /** The pending checks of asynchronous schemas and of large records. Invariant: none of them rejects. */
+  /** The pending checks of asynchronous schemas. Invariant: none of them rejects. */
   #checks: PromiseLike<void>[] | undefined
   #failure: { readonly thrown: unknown } | undefined
   /**
@@ -115,10 +109,9 @@ export class Collector {
   /** The topic of the previous send. It is cached to avoid validating the same topic name on every send. */
   #checked: Topic<never, unknown> | undefined
 
-  constructor(clock: Clock, sizes: RecordSizes, spans: TransactionSpans | undefined) {
+  constructor(clock: Clock, spans: TransactionSpans | undefined) {
     this.spans = spans
     this.#clock = clock
-    this.#sizes = sizes
   }
 
   readonly send: TransactionalSend = (topic, value, options = noOptions) => {
@@ -149,7 +142,7 @@ export class Collector {
 
   /**
    * Closes the collector and returns its records, or throws the error of the first refused `send`. The
-   * result is a promise only if a schema validates asynchronously, or a topic's limit must be read.
+   * result is a promise only if a schema validates asynchronously.
    */
   end(): readonly TransactionRecord[] | Promise<readonly TransactionRecord[]> {
     this.close()
@@ -182,7 +175,6 @@ export class Collector {
       const detail = `a transaction can hold at most ${transactLimits.transactionBytes} bytes of records`
       throw new QuorateError('QUORATE_BATCH_TOO_LARGE', detail)
     }
-    if (isLargeRecord(sizeBytes)) this.#checkSize(topic.name, sizeBytes)
     this.spans?.add(record)
     if (isDelayed(record)) this.#addDelayed(record)
     else this.#records.push(record)
@@ -213,20 +205,6 @@ export class Collector {
     if (this.#delayed.push(record) <= heldLimits.delayedRecords) return
     const detail = `a transaction can have at most ${heldLimits.delayedRecords} records with a \`delay\`, including cancellations`
     throw new QuorateError('QUORATE_BATCH_TOO_LARGE', detail)
-  }
-
-  #checkSize(topic: string, sizeBytes: number): void {
-    if (this.#sizes.knownLimit(topic, sizeBytes) !== undefined) return
-    const read = new Promise<number | QuorateError>((resolve) =>
-      this.#sizes.readLimit(topic, sizeBytes, resolve),
-    )
-    this.#checkLater(
-      read.then((limit) => {
-        const refusal =
-          typeof limit === 'number' ? topicSizeRefusal(topic, sizeBytes, limit) : limit
-        if (refusal !== undefined) throw refusal
-      }),
-    )
   }
 
   #checkLater(check: Promise<void>): void {

@@ -180,7 +180,7 @@ export class HalfMessageSender<Input, Output> implements HalfMessages<Input> {
       refuseGenerator('send: work', work)
       checkSignal('send', signal)
       if (signal?.aborted) throw abortReason(signal, true)
-      const collector = new Collector(this.#core.environment.host, this.#core.sizes, spans)
+      const collector = new Collector(this.#core.environment.host, spans)
       const ofRecord = options?.signal === undefined ? options : { ...options, signal: undefined }
       collector.send(this.#topic, value, ofRecord)
       const records = collector.end()

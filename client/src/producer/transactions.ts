@@ -62,7 +62,7 @@ export class ProducerTransactions {
       if (this.#isClosed) throw new QuorateError('QUORATE_CLOSED', 'producer')
       const { signal } = options
       const call: Call = {
-        collector: new Collector(host, this.#queue.sizes, spans),
+        collector: new Collector(host, spans),
         span: this.#spans.current,
         signal,
         onAbort: () => this.#giveUp(call, (isCertain) => abortReason(signal!, isCertain)),

@@ -48,10 +48,10 @@ export class RecordSizes {
   }
 
   /** Reads the topic's limit. If that is too low for a record of this size, it is certain to be current. */
-  readLimit(topic: string, sizeBytes: number, done: LimitListener): void {
+  readLimit(topic: string, sizeBytes: number, timeoutMs: number, done: LimitListener): void {
     const { host, limits } = this.#calls.environment
     const body = { create: true, batchBytes: batchHeaderBytes + sizeBytes }
-    callApi(this.#calls, { verb: 'route', topic, body }, limits.callDeadlineMs, (error, route) => {
+    callApi(this.#calls, { verb: 'route', topic, body }, timeoutMs, (error, route) => {
       const bytesMax = route?.maxMessageBytes
       if (typeof bytesMax === 'number')
         this.#known.set(topic, { bytesMax, untilMs: host.monotonicMs() + limits.routeAgeMs })

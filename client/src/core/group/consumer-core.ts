@@ -261,7 +261,6 @@ export class ConsumerCore {
     const { orderBy, concurrency, batch, marks, diagnostics } = this.#settings
     return {
       tracing: this.#parts.environment.tracing,
-      sizes: this.#parts.sizes,
       describe: () => ({
         name,
         orderBy,

@@ -18,7 +18,6 @@ import {
 } from '@quorate/protocol'
 import type { ProcessSpan, Tracing } from '../../tracing/tracing.ts'
 import { type Linked, LinkedList } from '../base/linked-list.ts'
-import type { RecordSizes } from '../cluster/record-sizes.ts'
 import type { TransactionRecord } from '../transact/shares.ts'
 import type { EndedRuns } from './ended-runs.ts'
 
@@ -159,7 +158,6 @@ export function idsOf(works: Iterable<Pick<Work, 'leases'>>): string {
 export interface MemberOwner {
   /** Traces the records that a handler sends. */
   readonly tracing: Tracing | undefined
-  readonly sizes: RecordSizes
   describe(): Omit<SessionMember, 'member' | 'topicId' | 'groupId' | 'revision'>
   report(nowMs: number): MemberReport | undefined
   /** Called when a record's failed attempt is queued to be reported to the node. */

@@ -152,7 +152,8 @@ export class ProducerCore {
   /** Finds out whether the topic allows a large record. Until then the record waits in its lane, which keeps the order. */
   #checkSize(entry: Entry): void {
     const { record, sizeBytes } = entry
-    this.#parts.sizes.readLimit(record.topic, sizeBytes, (limit) => {
+    const { sizes, environment } = this.#parts
+    sizes.readLimit(record.topic, sizeBytes, environment.limits.callDeadlineMs, (limit) => {
       if (entry.state === 'settled') return
       if (typeof limit === 'number') {
         const refusal = isCompressedToFit(record)

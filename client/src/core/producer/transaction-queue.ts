@@ -5,7 +5,6 @@ import { type Compression, QuorateError, recordByteLength } from '@quorate/proto
 import type { CoreEnvironment } from '../base/environment.ts'
 import { Queue } from '../base/queue.ts'
 import { Waiters } from '../base/waiters.ts'
-import type { RecordSizes } from '../cluster/record-sizes.ts'
 import type { TargetPartition } from '../transact/sender.ts'
 import type { PartitionShare, TransactionRecord } from '../transact/shares.ts'
 import {
@@ -32,7 +31,6 @@ export interface Queued {
 
 export class TransactionQueue {
   readonly environment: CoreEnvironment
-  readonly sizes: RecordSizes
   readonly #parts: TransactionParts
   readonly #sends: EarlierSends
   readonly #compression: Compression
@@ -50,7 +48,6 @@ export class TransactionQueue {
     sends: EarlierSends,
   ) {
     this.environment = parts.environment
-    this.sizes = parts.sizes
     this.#parts = parts
     this.#sends = sends
     this.#compression = settings.compression

@@ -1,10 +1,11 @@
 // Prepares the records of a transaction for sending. It waits until the client knows the cluster time and the
-// route of each topic, and then calls shares.ts to assign the records to partitions and encode them. Looking up
-// a route may create the topic automatically.
+// route of each topic, and the size limit of each topic that gets a large record. It then calls shares.ts to assign the
+// records to partitions and encode them. Looking up a route may create the topic automatically.
 import { type Compression, QuorateError, withExpiry } from '@quorate/protocol'
-import { cancellingDueMs, timerControlLevel, timersLevel } from '@quorate/protocol/private'
+import { cancellingDueMs, sizeOf, timerControlLevel, timersLevel } from '@quorate/protocol/private'
 import { Waiters } from '../base/waiters.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
+import { isLargeRecord, topicSizeRefusal } from '../cluster/record-sizes.ts'
 import { withNeededRight } from '../cluster/reply.ts'
 import type { TopicRoute } from '../cluster/routing.ts'
 import { isDelayed, type PartitionShare, sharesOf, type TransactionRecord } from './shares.ts'
@@ -43,10 +44,49 @@ export class Placement {
 
   /**
    * Assigns the records to partitions and encodes them. `done` is called once with the result or an
-   * error, at the latest at the monotonic time `untilMs`. It is called synchronously if cluster time and
-   * the routes are known.
+   * error, at the latest at the monotonic time `untilMs`. It is called synchronously if cluster time,
+   * the routes and the size limits are known.
    */
   place(
+    records: readonly TransactionRecord[],
+    compression: Compression,
+    untilMs: number,
+    done: Placed,
+  ): void {
+    const large = records.filter((record) => isLargeRecord(sizeOf(record)))
+    this.#checkSizes(large, untilMs, (error) => {
+      if (error !== undefined) done(error)
+      else this.#placeChecked(records, compression, untilMs, done)
+    })
+  }
+
+  /** Checks large records against the limits of their topics, one after another. */
+  #checkSizes(
+    [record, ...rest]: readonly TransactionRecord[],
+    untilMs: number,
+    done: (error?: QuorateError) => void,
+  ): void {
+    if (record === undefined) {
+      done()
+      return
+    }
+    const { sizes, environment } = this.#parts
+    const [{ topic }, sizeBytes] = [record, sizeOf(record)]
+    const check = (limit: number | QuorateError): void => {
+      const refusal =
+        typeof limit === 'number'
+          ? topicSizeRefusal(topic, sizeBytes, limit)
+          : withNeededRight(limit, 'produce', topic)
+      if (refusal === undefined) this.#checkSizes(rest, untilMs, done)
+      else done(new QuorateError(refusal.code, refusal.detail, notApplied))
+    }
+    const known = sizes.knownLimit(topic, sizeBytes)
+    const leftMs = Math.max(1, untilMs - environment.host.monotonicMs())
+    if (known === undefined) sizes.readLimit(topic, sizeBytes, leftMs, check)
+    else check(known)
+  }
+
+  #placeChecked(
     records: readonly TransactionRecord[],
     compression: Compression,
     untilMs: number,

@@ -143,7 +143,7 @@ function encode(share: PartitionShare, compression: Compression): void {
 }
 
 function encodePart(records: readonly TransactionRecord[], compression: Compression): Uint8Array {
-  // The collector has checked a large record against the limit of its topic.
+  // `Placement` has checked a large record against the limit of its topic.
   const isLarge = records.length === 1 && isLargeRecord(recordByteLength(records[0]!))
   const batch = encodeToFit(
     records,

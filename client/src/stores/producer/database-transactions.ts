@@ -118,7 +118,6 @@ export class DatabaseTransactions<Tx> {
       store,
       spent,
       compression,
-      sizes: core.sizes,
       tracing,
       gate: new HoldGate(host, store.size),
     }

@@ -11,7 +11,6 @@
 
 import { type Compression, QuorateError } from '@quorate/protocol'
 import { abortable } from '../../common/abort.ts'
-import type { RecordSizes } from '../../core/cluster/record-sizes.ts'
 import type { Half } from '../../core/half/half.ts'
 import type { TransactionRecord } from '../../core/transact/shares.ts'
 import { Collector, type TransactionalSend } from '../../producer/collector.ts'
@@ -31,7 +30,6 @@ export interface FenceParts<Tx> {
   readonly gate: HoldGate
   readonly spent: SpentRows
   readonly compression: Compression
-  readonly sizes: RecordSizes
   readonly tracing: Tracing | undefined
 }
 
@@ -81,7 +79,7 @@ export class FencedTransaction<Tx> {
     this.#half = half
     this.#databaseId = databaseId
     this.#key = halfKeyPrefix + half.key
-    this.#collector = new Collector(call.caller.host, parts.sizes, transactionSpans(parts.tracing))
+    this.#collector = new Collector(call.caller.host, transactionSpans(parts.tracing))
   }
 
   run(alone: boolean): Promise<unknown> {
