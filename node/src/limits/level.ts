@@ -68,7 +68,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   dead letters, a cursor has the set `unprotected`, and the requests between nodes for a reset say what it keeps.
  *   A reset among the survivors of compaction has `skippedMax`.
  *   Record batches may be as large as `maxStoredLargeBytes`, and an item in a frame between nodes may have a 32-bit length.
- *   The cuts of a sparse cursor include large records.
+ *   The cuts of a sparse cursor include large records, from its `olderCutsEnd` on.
  *   A topic's `config` may have `kafkaOptions`, and so may the requests to create and alter a topic. A record batch may have
  *   the attribute for `LogAppendTime`, and so may a packed record of a `keep` change.
  *   The change `prolong` and a row in the section of commits keep a Kafka transaction open beyond the deadline in its id,

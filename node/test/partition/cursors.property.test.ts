@@ -223,7 +223,8 @@ describe('a sparse cursor', () => {
     const hex = (cursor: Cursor) => Buffer.from(stored(cursor)).toString('hex')
     // Two bitmaps, two runs of full pages, and the cursor's own row.
     expect(stored(settledExcept(cursorAt(3, 0, 1), open, span))).toHaveLength(2 * 521 + 2 * 17 + 33)
-    const rows = '0f 0e02 0000000000000005 0000000000003005 01 0000000000000000 0000000000006000 00'
+    const rows =
+      '0f 0000000000000000 0e02 0000000000000005 0000000000003005 01 0000000000000000 0000000000006000 00'
     expect(hex(settledExcept(sparse, open, span)).slice(0, -64)).toBe(rows.replaceAll(' ', ''))
   })
 })

@@ -10,7 +10,7 @@
 //          | 9:uint8 floor:uint64                 ; the same for `undisplaced`
 //          | 10:uint8 floor:uint64                ; the same for `unreplayed`
 //          | 13:uint8 from:uint64 to:uint64       ; a gap in the partition's offsets
-//          | 15:uint8                             ; the cursor's sets have the sparse form
+//          | 15:uint8 end:uint64                  ; the cursor's sets have the sparse form; `end` is `olderCutsEnd`
 //          | 16:uint8 floor:uint64                ; the preceding spans are `unprotected`
 //          | 0:uint8 group:uint64 floor:uint64 seen:uint64 lost:uint64
 //
@@ -54,7 +54,7 @@ const Kind = {
   unprotected: 16,
 } as const
 const [cursorBytes, errorBytes, movedBytes, resetsBytes, floorBytes] = [32, 2, 8, 16, 8]
-const gapBytes = 16
+const [gapBytes, sparseBytes] = [16, 8]
 export const cursorRowBytesMax = 1024
 
 /** The offset sets of a cursor that usually contain every offset. A checkpoint omits such a set while it is full. */
@@ -85,7 +85,7 @@ function sizeOf(cursor: Cursor): RowsSize {
   addRows(cursor.gaps.all.length, gapBytes)
   if (cursor.moved > 0) addRows(1, movedBytes)
   if (cursor.resets.count > 0) addRows(1, resetsBytes)
-  if (isSparse) addRows(1, 0)
+  if (isSparse) addRows(1, sparseBytes)
   addRows(1, cursorBytes)
   return { count, byteLength: byteLength + failures.textBytes }
 }
@@ -100,7 +100,7 @@ export function byteLengthOf(cursor: Cursor): number {
 
 export function* rowsOf(cursor: Cursor): Generator<CursorRow> {
   const { passed, failures, isSparse } = cursor
-  if (isSparse) yield row(Kind.sparse, 0, () => {})
+  if (isSparse) yield row(Kind.sparse, sparseBytes, (writer) => writer.uint64(cursor.olderCutsEnd))
   yield* endingsRowsOf(cursor.endings)
   for (const name of storedSetsOf(cursor)) {
     yield* spanRowsOf(cursor[name], isSparse)
@@ -141,7 +141,8 @@ export class CursorReader {
   readonly #failures: Failure[] = []
   readonly #cuts: Cut[] = []
   readonly #gaps: OffsetGap[] = []
-  #isSparse = false
+  /** It is undefined unless the cursor is sparse. */
+  #olderCutsEnd: number | undefined
   #moved = 0
   #resets: Resets = noResets
   #inverse: Partial<Record<InverseSet, OffsetSet>> = {}
@@ -156,7 +157,7 @@ export class CursorReader {
     else if (kind === Kind.failure) this.#failures.push(readFailure(reader, this.#errors))
     else if (kind === Kind.cut) this.#cuts.push(readCut(reader))
     else if (kind === Kind.gap) this.#gaps.push({ from: reader.uint64(), to: reader.uint64() })
-    else if (kind === Kind.sparse) this.#isSparse = true
+    else if (kind === Kind.sparse) this.#olderCutsEnd = reader.uint64()
     else if (kind === Kind.moved) this.#moved = reader.uint64()
     else if (kind === Kind.resets)
       this.#resets = { count: reader.uint64(), endOffset: reader.uint64() }
@@ -167,8 +168,8 @@ export class CursorReader {
   #cursor(reader: FieldReader): Cursor {
     const [all, errors] = [this.#failures.splice(0), this.#errors.splice(0)]
     const [moved, resets, inverse] = [this.#moved, this.#resets, this.#inverse]
-    const isSparse = this.#isSparse
-    this.#isSparse = false
+    const olderCutsEnd = this.#olderCutsEnd
+    this.#olderCutsEnd = undefined
     this.#inverse = {}
     this.#resets = noResets
     this.#moved = 0
@@ -187,7 +188,8 @@ export class CursorReader {
       moved,
       resets,
       endings: this.#sets.takeEndings(),
-      isSparse,
+      isSparse: olderCutsEnd !== undefined,
+      olderCutsEnd: olderCutsEnd ?? 0,
     }
   }
 }

@@ -56,6 +56,11 @@ export interface Cursor {
    * level 8 on, because the stored size decides where segments end and must therefore be the same on all replicas.
    */
   readonly isSparse: boolean
+  /**
+   * The end of the last cut at the time when the cursor became sparse, or 0 if a reset has removed the cuts since.
+   * Large records below it belong to no cut. ../leases/large-records.ts says why.
+   */
+  readonly olderCutsEnd: number
 }
 
 /**
@@ -150,7 +155,24 @@ export function cursorAt(
   const parking = { unparked: everyOffset, undisplaced: everyOffset }
   const sets = { ...parking, unreplayed: everyOffset, unprotected: everyOffset }
   const nothingYet = { cuts: [], lost: 0, moved: 0, resets: noResets, endings: undefined }
-  return { groupId, passed, gaps, failures, seenMs, ...sets, ...nothingYet, isSparse: false }
+  return {
+    groupId,
+    passed,
+    gaps,
+    failures,
+    seenMs,
+    ...sets,
+    ...nothingYet,
+    isSparse: false,
+    olderCutsEnd: 0,
+  }
+}
+
+/** Returns the cursor after its change to the sparse form. */
+export function madeSparse(cursor: Cursor): Cursor {
+  if (cursor.isSparse) return cursor
+  const olderCutsEnd = cursor.cuts.reduce((end, { to }) => Math.max(end, to), 0)
+  return { ...cursor, isSparse: true, olderCutsEnd }
 }
 
 function withGaps(passed: OffsetSet, gaps: OffsetGaps): OffsetSet {

@@ -5,6 +5,7 @@
 // includes large ones. The topic's option can change at any time, and therefore cannot decide that. The form of the
 // cursor decides it, because that is in the log. With a sparse cursor, a large record enters the window and cuts like any
 // other, and is judged when it is due. With the older form, it becomes a dead letter as soon as the scan meets it.
+// A cut that began in the older form may span such dead letters, so that rule stays in force below `olderCutsEnd`.
 
 import { maxBatchBytes, QuorateError, replayPartition, type WalkedBatch } from '@quorate/protocol'
 import { maxStoredBatchBytes } from '@quorate/protocol/private'
@@ -29,7 +30,8 @@ export function isTracked(cursor: Cursor, records: WalkedBatch, offset: number):
   if (!records.isTooLarge(offset)) return true
   // The scan may have made the record a dead letter before the cursor became sparse.
   const isDead = cursor.failures.at(offset)?.dead === true
-  return cursor.isSparse && !isDead && isDeliverableLarge(records, offset)
+  const isInSparsePart = cursor.isSparse && offset >= cursor.olderCutsEnd
+  return isInSparsePart && !isDead && isDeliverableLarge(records, offset)
 }
 
 /**

@@ -18,6 +18,7 @@ import {
   cursorAt,
   endingsOf,
   firstAtRisk,
+  madeSparse,
   openBelow,
   overtaken,
   progressed,
@@ -191,7 +192,7 @@ export class Cursors implements Part<void> {
       }
     }
     if (change.kind === 'count') return { ...cursor, endings: endingsOf(cursor, change.offset) }
-    if (change.kind === 'sparse') return { ...cursor, isSparse: true }
+    if (change.kind === 'sparse') return madeSparse(cursor)
     if (change.kind === 'replay') {
       return { ...cursor, passed: cursor.passed.without(change.ranges), seenMs: nowMs }
     }

@@ -6,7 +6,7 @@ import { topic } from '@quorate/client'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { LogReader } from '../../../src/storage/shard-log/log-reader.ts'
 import { kafkaBatch } from '../../kafka/batches.ts'
-import { consumed, jobs, produce, routeOf, streamed } from '../../kafka/both-sides.ts'
+import { consumed, jobs, onBothSides, produce, routeOf, streamed } from '../../kafka/both-sides.ts'
 import { large, mib, shapesOf, withLargeRecords } from '../../kafka/large-records.ts'
 import { KafkaTestClient } from '../../kafka/support.ts'
 import { Brokers, TestProducer } from '../../kafka/transactions-rig.ts'
@@ -184,6 +184,49 @@ test('a large record keeps its place among the many waiting records of its key, 
     expect([...handled]).toEqual([3000, ...values.keys()])
     await consumer.close()
   }))
+
+test('a large dead letter among the waiting records of its key does not return after an upgrade', () =>
+  onBothSides(
+    1,
+    async (scene) => {
+      const { cluster } = scene
+      const restart = async (): Promise<void> => {
+        cluster.crash('n1')
+        cluster.start('n1', { levelMax: 8 })
+        cluster.untilReady()
+        await scene.sleep(10_000)
+      }
+      const letters = async () => shapesOf(await streamed(scene, '$dlq.g'))
+      const hot = (value: string) => ({ key: 'hot', value })
+      const small = (count: number) => kafkaBatch(new Array(count).fill(hot('a')))
+      produce(scene, small(2500), kafkaBatch([hot(large('b', 1_000_000))]), small(499))
+      const handled = new Set<number>()
+      let isBlocked = true
+      const options = {
+        group: 'g',
+        retry: { attempts: 1000, backoff: ['1s'] },
+        onError: () => {},
+      } as const
+      await scene.client.consume(jobs, options, ({ offset }) => {
+        if (isBlocked) throw new Error('not yet')
+        handled.add(offset)
+      })
+      await scene.sleep(5000)
+      expect(await letters()).toEqual(['b1000000'])
+
+      await restart()
+      // This record makes the cursor sparse and joins the cut. The next restart shows that the cursor keeps them apart.
+      produce(scene, kafkaBatch([hot(large('c', 1_000_000))]))
+      await scene.sleep(5000)
+      await restart()
+      isBlocked = false
+      await scene.until(async () => (await scene.group()).lag === 0)
+      await scene.sleep(2000)
+      expect(await letters()).toEqual(['b1000000', 'c1000000'])
+      expect(handled.size).toBe(2999)
+    },
+    { level: 7, levelMax: 7 },
+  ))
 
 test('a lowered limit makes dead letters only of the records that the stored batch does not show to be large', () =>
   withLargeRecords(1, async (scene) => {
