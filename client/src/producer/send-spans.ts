@@ -1,7 +1,8 @@
 // The producer spans. Each send gets one, and its context travels in the record's headers. The headers are added
 // after the record is encoded, so they cannot change its key, its partition or its idempotency hashes.
 import type { RecordHeader } from '@quorate/protocol'
-import { sizeOf, sizeRefusal } from '@quorate/protocol/private'
+import { sizeOf } from '@quorate/protocol/private'
+import { isLargeRecord } from '../core/cluster/record-sizes.ts'
 import type { Attributes } from '../tracing/api.ts'
 import type { StartedSpan, Thrown, Tracing } from '../tracing/tracing.ts'
 import type { DelayedSendResult, EncodedRecord, Send, SendResult } from './send.ts'
@@ -89,8 +90,8 @@ export function transactionSpans(tracing: Tracing | undefined): TransactionSpans
 }
 
 /**
- * Replaces the record's headers, unless it would become too large or grow by more than `roomBytes`. Returns by how
- * many bytes it has grown.
+ * Replaces the record's headers, unless it would become too large or grow by more than `roomBytes`. For a large record
+ * the core decides, once it knows the topic's limit. Returns by how many bytes the record may have grown.
  */
 function replaceHeaders(
   record: EncodedRecord,
@@ -100,9 +101,16 @@ function replaceHeaders(
   if (headers === undefined) return 0
   const sizeBytes = sizeOf({ ...record, headers })
   const addedBytes = sizeBytes - sizeOf(record)
-  if (addedBytes > roomBytes || sizeRefusal(sizeBytes) !== undefined) return 0
-  record.headers = headers
-  return addedBytes
+  if (addedBytes > roomBytes) return 0
+  if (!isLargeRecord(sizeBytes)) {
+    record.headers = headers
+    return addedBytes
+  }
+  // No group can receive a record whose headers alone are large.
+  const hasLargeHeaders = isLargeRecord(sizeOf({ ...record, key: null, value: null, headers }))
+  if (hasLargeHeaders || !isLargeRecord(sizeOf(record))) return 0
+  record.tracedHeaders = headers
+  return Math.max(0, addedBytes)
 }
 
 function resultAttributes(topic: string, result: SendResult | DelayedSendResult): Attributes {

@@ -147,6 +147,7 @@ export class EncodedRecord {
   readonly value: Uint8Array | null
   /** Tracing may replace the headers before the record is given to the core. */
   headers: readonly RecordHeader[]
+  declare tracedHeaders?: readonly RecordHeader[]
   readonly timestampMs: number
   readonly partition: number | undefined
   readonly terms: SendTerms | undefined

@@ -223,6 +223,23 @@ test('the context replaces inherited headers, unless the record would become too
   expect(errorsOf(ended)).toEqual([undefined, undefined, undefined])
 })
 
+test.each<[string, (to: Topic<string>, value: string) => Promise<unknown>]>([
+  ['alone', (to, value) => client.producer().send(to, value)],
+  ['in a transaction', (to, value) => client.producer().transaction((send) => send(to, value))],
+])(
+  'a large record that is sent %s gets the context if its topic leaves room',
+  async (_name, send) => {
+    const jobs = await newTopic()
+    const maxMessageBytes = 1_200_000
+    await client.admin.alterTopic(jobs, { maxMessageBytes })
+    // The client learns the limit at the first send, and knows it at the others.
+    for (const length of [1_100_000, 1_100_000, maxMessageBytes - 100])
+      await send(jobs, 'x'.repeat(length))
+    const contexts = ended.slice(0, 2).map((span) => ({ traceparent: headerOf(span) }))
+    expect(await headersIn(jobs)).toEqual([...contexts, {}])
+  },
+)
+
 test.each([
   ['without a store', () => client.producer()],
   ['with a store', () => client.producer({ store: sqliteStore(new DatabaseSync(':memory:')) })],

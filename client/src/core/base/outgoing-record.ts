@@ -9,6 +9,7 @@ import {
   type CopiedRecord,
   encodeBatchWithin,
   type SendTerms,
+  sizeOf,
   sizeRefusal,
 } from '@quorate/protocol/private'
 
@@ -16,11 +17,20 @@ export interface OutgoingRecord extends CopiedRecord {
   readonly topic: string
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
-  readonly headers: readonly RecordHeader[]
+  headers: readonly RecordHeader[]
+  /** The headers of a large record with its trace context. They are used only if its topic leaves room for them. */
+  readonly tracedHeaders?: readonly RecordHeader[] | undefined
   readonly timestampMs: number
   /** The partition that the caller chose. It takes precedence over the key. */
   readonly partition: number | undefined
   readonly terms?: SendTerms | undefined
+}
+
+/** Gives a large record its trace context, if it then still fits into a batch of `bytesMax`. */
+export function addContextIfRoom(record: OutgoingRecord, bytesMax: number): void {
+  const headers = record.tracedHeaders
+  if (headers !== undefined && sizeRefusal(sizeOf({ ...record, headers }), bytesMax) === undefined)
+    record.headers = headers
 }
 
 /**

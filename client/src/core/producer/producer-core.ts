@@ -14,6 +14,7 @@ import { durationText } from '../../common/duration.ts'
 import type { ClientLimits } from '../../common/limits.ts'
 import { Alarm } from '../base/alarm.ts'
 import { RetryBackoff } from '../base/backoff.ts'
+import { addContextIfRoom } from '../base/outgoing-record.ts'
 import { Queue } from '../base/queue.ts'
 import { ClockGate } from '../cluster/cluster-clock.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
@@ -144,6 +145,7 @@ export class ProducerCore {
       group,
     }
     if (batchBytesMax === undefined) this.#checkSize(entry)
+    else addContextIfRoom(record, batchBytesMax)
     if (this.#waiting.length > 0 || !this.#space.fits(sizeBytes)) this.#wait(entry)
     else this.#admit(entry)
     return entry
@@ -159,6 +161,7 @@ export class ProducerCore {
         const refusal = isCompressedToFit(record)
           ? undefined
           : topicSizeRefusal(record.topic, sizeBytes, limit)
+        addContextIfRoom(record, limit)
         if (refusal === undefined) entry.batchBytesMax = limit
         else this.#refuse(entry, refusal)
       } else if (limit.retriable) this.#checkSize(entry)

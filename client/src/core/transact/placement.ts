@@ -3,6 +3,7 @@
 // records to partitions and encode them. Looking up a route may create the topic automatically.
 import { type Compression, QuorateError, withExpiry } from '@quorate/protocol'
 import { cancellingDueMs, sizeOf, timerControlLevel, timersLevel } from '@quorate/protocol/private'
+import { addContextIfRoom } from '../base/outgoing-record.ts'
 import { Waiters } from '../base/waiters.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
 import { isLargeRecord, topicSizeRefusal } from '../cluster/record-sizes.ts'
@@ -73,6 +74,7 @@ export class Placement {
     const { sizes, environment } = this.#parts
     const [{ topic }, sizeBytes] = [record, sizeOf(record)]
     const check = (limit: number | QuorateError): void => {
+      if (typeof limit === 'number') addContextIfRoom(record, limit)
       const refusal =
         typeof limit === 'number'
           ? topicSizeRefusal(topic, sizeBytes, limit)
