@@ -51,8 +51,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   // These seeds draw each scene, and then build on plans of `sim-kafka`.
   'sim-streams': { plansMin: 10, plansMax: 30 },
   // These seeds draw each of the seven scenes, and then add large records to other plans. Seed 21 has a deploy and a
-  // restore, and seed 48 sends 16 MiB.
-  'sim-consumers': { plansMin: 14, plansMax: 40, chosenSeeds: [21, 48] },
+  // restore, and seed 48 sends 16 MiB. Seed 7420035 has `LogAppendTime`, `fetch.min.bytes` and a changing size limit.
+  'sim-consumers': { plansMin: 14, plansMax: 40, chosenSeeds: [21, 48, 7420035] },
 }
 /**
  * How many plans the full tier runs at least, for the kinds whose floors only the long tier checks. Both tiers run the
@@ -196,6 +196,7 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
         'lost memberships',
       ],
       ...['failovers without a rebalance', 'OffsetCommit STALE_MEMBER_EPOCH'],
+      ...['fetches below their minimum', 'fetches that reach their minimum'],
       ...[
         'ConsumerGroupHeartbeat UNRELEASED_INSTANCE_ID',
         'ConsumerGroupHeartbeat UNSUPPORTED_VERSION',
@@ -205,6 +206,9 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
       ...['native sends acked', 'native transactions acked', 'compressed sends acked'],
       ...['Kafka sends acked', 'Kafka transactions acked', 'sends of 16 MiB acked'],
       ...['handled by the group', 'dead letters replayed', 'survivors of compaction'],
+      ...['append times of responses', 'append times of resends', 'append times in the group'],
+      ...['append times read after an election', 'deliveries under a lowered limit'],
+      ...['native refusals as too large', 'Kafka refusals as too large', 'limits raised'],
     ]),
   }),
   'sim-mixed': () => ({ 'users changes with unconfirmed nodes': 0 }),

@@ -1,5 +1,6 @@
 // Generates the fault plans of the kind `sim-consumers`. Each has a Kafka group that uses the consumer protocol of KIP-848.
 // Most are plans of the kind `sim-kafka` with that group and with large records. The others are scenes.
+import { keyedRandom } from '@quorate/actors'
 import { sizeLevel } from '@quorate/node/limits/level'
 import fc from 'fast-check'
 import type { Plan, Step } from '../../simulator/plan/plan.ts'
@@ -40,6 +41,30 @@ export function consumerPlans({ timers: _, ...kafkaPlan }: Plan, seed: number): 
     return { ...kafkaPlan, consumerProtocol: { ...drawn, deploys } }
   })
   return (seed % 2 === 1 ? plans.chain(withKafkaTransactions) : plans).chain(withLargeRecords)
+}
+
+/** Lower seeds get no options, because the tests choose among them those that detect mutants or reach rare branches. */
+const firstSeedWithOptions = 100
+/** The plan's traffic reaches the first minimum with a few batches, and the last one hardly ever. */
+const fetchMinimums = [200, 2_000, 4_000_000]
+
+/**
+ * Adds `LogAppendTime`, `fetch.min.bytes` and changes of the size limit, each to half of the plans. These choices have a
+ * random stream of their own, so the rest of the plan stays as it was drawn.
+ */
+export function withDrawnOptions(plan: Plan, seed: number): Plan {
+  const { kafka, large } = plan
+  if (seed < firstSeedWithOptions || !kafka || !large) return plan
+  const random = keyedRandom(`options/${seed}`)
+  const drawn = (name: string, values: readonly number[]) =>
+    random.integer(name, 2) === 0 && {
+      [name]: values[random.integer(`${name}/value`, values.length)],
+    }
+  return {
+    ...plan,
+    kafka: { ...kafka, ...drawn('fetchMinBytes', fetchMinimums) },
+    large: { ...large, ...drawn('appendTime', [1]), ...drawn('limitChanges', [1, 2, 2]) },
+  }
 }
 
 const workload = { ...calm.workload, durationMs: 6_000, partitions: 4, everyMs: 250 }

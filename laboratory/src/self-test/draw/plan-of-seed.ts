@@ -9,7 +9,7 @@ import type { PlanUsers } from '../../simulator/plan/plan-users.ts'
 import { backupSceneOf, withBackups } from './backup-plans.ts'
 import { planArbitrary } from './basic-plans.ts'
 import { combinedPlans } from './combined-plans.ts'
-import { consumerPlans, consumerSceneOf } from './consumer-plans.ts'
+import { consumerPlans, consumerSceneOf, withDrawnOptions } from './consumer-plans.ts'
 import { damagePlans } from './damage-plans.ts'
 import { withDrawnEvictions } from './eviction-plans.ts'
 import { overFabric } from './fabric-plans.ts'
@@ -111,7 +111,9 @@ function drawnPlan(seed: number, kind: PlanKind = 'sim'): Plan {
   }
   if (kind === 'sim-consumers') {
     const kafkaPlan = (): Plan => drawnPlan(seed + 2 * seedsApart, 'sim-kafka')
-    return consumerSceneOf(seed) ?? draw(consumerPlans(kafkaPlan(), seed), seed)
+    return (
+      consumerSceneOf(seed) ?? withDrawnOptions(draw(consumerPlans(kafkaPlan(), seed), seed), seed)
+    )
   }
   const drawing = drawings[kind]
   const drawn = draw(typeof drawing === 'function' ? drawing(seed) : drawing, seed)

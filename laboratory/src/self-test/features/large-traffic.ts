@@ -9,11 +9,13 @@ import {
   apiSubject,
   type Compression,
   type DeadLettersTaken,
+  type DecodedRecord,
   decodeBatch,
+  decodeLetterCopy,
   letterTopicName,
   type QuorateError,
 } from '@quorate/protocol'
-import { maxLargeBatchBytes, topicOptions } from '@quorate/protocol/private'
+import { maxLargeBatchBytes, maxStoredBatchBytes, topicOptions } from '@quorate/protocol/private'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { LargeWitness } from '../../simulator/cluster/large-witness.ts'
 import { losses } from '../../simulator/plan/plan-backup.ts'
@@ -26,17 +28,24 @@ import {
 import {
   LargeRecordLedger,
   type ReceivedValue,
+  replacedTimestampMs,
   type SizedRecord,
   type SizedSend,
   sizedValue,
 } from '../checkers/large-ledger.ts'
 import { SimulatedKafkaClient } from '../clients/kafka/client.ts'
-import { fetchLarge, produceLarge, transactLarge } from '../clients/kafka/large-client.ts'
+import {
+  fetchLarge,
+  type Producing,
+  produceLarge,
+  transactLarge,
+} from '../clients/kafka/large-client.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 import type { Workload } from '../workloads/workload.ts'
 import { hasTrueClocks } from './compaction-traffic.ts'
 import type { Feature, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
 import { createOwnTopic } from './own-topic.ts'
+import { SizeLimitChanges } from './size-limit-changes.ts'
 
 const { name: topic, partitions } = largeTopic
 const allPartitions = [...Array(partitions).keys()]
@@ -53,7 +62,7 @@ const smallEveryMs = 700
 const keys = 3
 /** One send in this many is compressed. Its batch is then small, and only its record is large. */
 const compressedEvery = 5
-const unexpected = /_INTERNAL|_INVALID|_CORRUPT|_UNKNOWN_TOPIC|_UNSUPPORTED|_TOO_LARGE/
+const unexpected = /_INTERNAL|_INVALID|_CORRUPT|_UNKNOWN_TOPIC|_UNSUPPORTED/
 
 const isLarge = ({ valueBytes }: SizedRecord): boolean => valueBytes >= mebibyte
 
@@ -76,9 +85,16 @@ class LargeTraffic implements FeatureHooks {
   /** The records that the group has acknowledged, and those that it has turned into dead letters. */
   readonly #handled = new Set<SizedRecord>()
   readonly #rejected = new Set<SizedRecord>()
+  /** The large records whose stored batch is not large. Under a lowered limit, they may become dead letters. */
+  readonly #inSmallBatches = new Set<SizedRecord>()
+  readonly #limit: SizeLimitChanges
+  /** For each partition, the term of its last entry, and how many of its records are from earlier terms. */
+  readonly #terms = allPartitions.map(() => ({ term: 0, earlierRecords: 0 }))
   /** The next offset in each partition, by the name of the reader. */
   readonly #positions = new Map<string, number[]>()
   readonly #closers: (() => void)[] = []
+  /** True while the group waits for the first lowered limit, so that it has a backlog of large records then. */
+  #isGroupLate: boolean
   #hasJoined = false
   #hasPass = false
   #isCalm = false
@@ -92,7 +108,17 @@ class LargeTraffic implements FeatureHooks {
     this.#hasGroup = cluster.plan.groups === undefined
     this.#compacts =
       plan.compacts === 1 && (cluster.plan.backup?.loss ?? losses.none) === losses.none
-    this.#ledger = new LargeRecordLedger(this.#compacts, (violation) => this.#report(violation))
+    // Compaction would remove records before a late group exists.
+    this.#isGroupLate = this.#hasGroup && !this.#compacts && (plan.limitChanges ?? 0) > 0
+    const options = { compacts: this.#compacts, hasAppendTime: plan.appendTime === 1 }
+    this.#ledger = new LargeRecordLedger(options, (violation) => this.#report(violation))
+    this.#limit = new SizeLimitChanges(cluster, workload.reader, {
+      sendLarge: () => this.#sendLater(0, this.#drawnBytes()),
+      changed: (direction) => {
+        this.#count(`limits ${direction}`)
+        this.#startLateGroup()
+      },
+    })
     this.witness.onCommitted = (partition, entry) => this.#committed(partition, entry)
   }
 
@@ -103,69 +129,93 @@ class LargeTraffic implements FeatureHooks {
       ...{ partitions, replicas: cluster.plan.workload.replicas, retentionMs: -1 },
       ...{ maxMessageBytes: maxLargeBatchBytes, segmentBytes: topicOptions.segmentBytes.min },
       ...(this.#compacts && { cleanupPolicy: 'compact', segmentMs: 1_000 }),
+      ...(this.#ledger.hasAppendTime && { timestampType: 'LogAppendTime' }),
     }
     createOwnTopic(this.#workload.reader, { topic, body }, (topicId) => {
       this.witness.topicId = topicId
     })
     if (!cluster.waitUntil(() => this.witness.topicId !== undefined, stepMs)) return false
-    if (this.#hasGroup) this.#consume()
-    return cluster.waitUntil(() => this.#hasJoined === this.#hasGroup, stepMs)
+    const joins = this.#hasGroup && !this.#isGroupLate
+    if (joins) this.#consume()
+    return cluster.waitUntil(() => this.#hasJoined === joins, stepMs)
   }
 
   start(): void {
-    const { clients, reader } = this.#workload
-    const { records, firstBytes, otherBytesMax } = this.#plan
+    const { records, firstBytes, limitChanges } = this.#plan
     const { durationMs } = this.#cluster.plan.workload
-    // Kafka transactions need the checkers of native ones to ignore `$kafka`, which they do only in such plans.
-    const wayCount = this.#cluster.plan.kafka?.transactions ? ways.length : ways.length - 1
-    const sendLater = (atMs: number, valueBytes: number): void => {
-      const way = ways[this.#below('way', wayCount)]!
-      const client = clients[this.#below('client', clients.length)]!
-      reader.host.setTimer(() => {
-        if (!this.#isCalm && client.connected && !client.host.paused)
-          this.#send(client, way, valueBytes)
-      }, atMs)
-    }
     for (let number = 0; number < records; number += 1) {
-      const drawnBytes = mebibyte + this.#below('size', otherBytesMax - mebibyte + 1)
-      sendLater(this.#below('time', durationMs), number === 0 ? firstBytes : drawnBytes)
+      const drawnBytes = this.#drawnBytes()
+      this.#sendLater(this.#below('time', durationMs), number === 0 ? firstBytes : drawnBytes)
     }
     const everyMs = Math.max(smallEveryMs, Math.ceil(durationMs / 20))
-    for (let atMs = 0; atMs < durationMs; atMs += everyMs) sendLater(atMs, smallBytes)
+    for (let atMs = 0; atMs < durationMs; atMs += everyMs) this.#sendLater(atMs, smallBytes)
     this.#startReaders('running')
+    if (limitChanges) this.#limit.start(limitChanges)
   }
 
   stop(): void {
     this.#isCalm = true
+    this.#limit.stop()
   }
 
   counters(): FeatureCounters {
     return { large: this.#tally }
   }
 
+  #drawnBytes(): number {
+    return mebibyte + this.#below('size', this.#plan.otherBytesMax - mebibyte + 1)
+  }
+
+  #sendLater(delayMs: number, valueBytes: number): void {
+    const { clients, reader } = this.#workload
+    // Kafka transactions need the checkers of native ones to ignore `$kafka`, which they do only in such plans.
+    const wayCount = this.#cluster.plan.kafka?.transactions ? ways.length : ways.length - 1
+    const way = ways[this.#below('way', wayCount)]!
+    const client = clients[this.#below('client', clients.length)]!
+    reader.host.setTimer(() => {
+      if (!this.#isCalm && client.connected && !client.host.paused)
+        this.#send(client, way, valueBytes)
+    }, delayMs)
+  }
+
   /** Checks that the healed cluster stores a large record, and that everybody receives what is stored. */
   #finish(): boolean {
     const [cluster, ledger] = [this.#cluster, this.#ledger]
-    if (!ledger.stored.some(isLarge)) {
+    this.#await(() => (this.#limit.isChanging ? 'the size limit cannot be changed' : undefined))
+    this.#startLateGroup()
+    if (this.#limit.hasBegun || !ledger.stored.some(isLarge)) {
       const last = this.#send(this.#workload.reader, 'native sends', this.#plan.firstBytes)
       this.#await(() =>
         last.outcome === 'acked' ? undefined : 'the healed cluster takes no large record',
       )
     }
-    this.#await(() => ledger.mismatch() ?? this.#unread() ?? this.#unhandled(this.#rejected))
+    const mayBeDead = () =>
+      new Set([...this.#rejected, ...(this.#limit.hasBegun ? this.#inSmallBatches : [])])
+    this.#await(() => ledger.mismatch() ?? this.#unread() ?? this.#unhandled(mayBeDead()))
     this.#isReplaying = true
-    if (this.#rejected.size > 0) this.#replay()
+    if (this.#rejected.size > 0 || this.#unhandled(new Set()) !== undefined) this.#replay()
     if (this.#compacts && hasTrueClocks(cluster.plan))
       this.#await(() => (this.#hasPass ? undefined : 'compaction makes no pass'))
-    if (this.#compacts) this.#startReaders('new')
+    if (this.#compacts || ledger.hasAppendTime) this.#startReaders('new')
     this.#await(() => ledger.mismatch() ?? this.#unread())
+    for (const { earlierRecords } of ledger.hasAppendTime && !this.#compacts ? this.#terms : [])
+      this.#count('append times read after an election', earlierRecords)
     for (const close of this.#closers) close()
     return !cluster.violated
   }
 
   #committed(partition: number, entry: LogEntry): void {
-    for (const { payload } of batchesOf(entry))
-      for (const record of decodeBatch(payload)) this.#ledger.committed(partition, record)
+    if (entry.term > this.#terms[partition]!.term) {
+      const earlier = this.#ledger.stored.filter((record) => record.partition === partition)
+      this.#terms[partition] = { term: entry.term, earlierRecords: earlier.length }
+    }
+    for (const { payload } of batchesOf(entry)) {
+      for (const received of decodeBatch(payload)) {
+        const record = this.#ledger.committed(partition, received)
+        if (record && isLarge(record) && payload.byteLength <= maxStoredBatchBytes)
+          this.#inSmallBatches.add(record)
+      }
+    }
     for (const change of entry.type === EntryType.compound ? changesOf(entry) : []) {
       if (change.kind !== 'keep') continue
       this.#hasPass = true
@@ -193,7 +243,11 @@ class LargeTraffic implements FeatureHooks {
     else {
       const kafka = this.#kafkaClient(`producer-${send.records[0]!.number}`, client)
       kafka.run(
-        (way === 'Kafka sends' ? produceLarge : transactLarge)(kafka, send, compression),
+        (way === 'Kafka sends' ? produceLarge : transactLarge)(
+          kafka,
+          send,
+          this.#producing(client, compression),
+        ),
         () => {
           kafka.close()
           ended()
@@ -203,15 +257,43 @@ class LargeTraffic implements FeatureHooks {
     return send
   }
 
+  #producing(client: SimulatedClient, compression: Compression): Producing {
+    const ledger = this.#ledger
+    return {
+      compression,
+      // A clock that jumps ahead can make a partition forget the producer, and store its batch again.
+      resends: ledger.hasAppendTime && hasTrueClocks(this.#cluster.plan),
+      timestampMs: () => this.#timestampMs(client),
+      acknowledged: (record, logAppendTimeMs, isResend) => {
+        // The response to a resend has no timestamp if the partition no longer knows the original.
+        if (!ledger.hasAppendTime || (isResend && logAppendTimeMs === -1)) return
+        ledger.stamped('a response to Produce', record, logAppendTimeMs)
+        this.#count(`append times of ${isResend ? 'resends' : 'responses'}`)
+      },
+      refusedAsTooLarge: (record) => this.#refusedAsTooLarge('Kafka', record),
+    }
+  }
+
+  #timestampMs({ host }: SimulatedClient): number {
+    return this.#ledger.hasAppendTime ? replacedTimestampMs : Math.floor(host.wallMs())
+  }
+
+  #refusedAsTooLarge(protocol: 'native' | 'Kafka', record: SizedRecord): void {
+    if (this.#limit.hasBegun && isLarge(record)) this.#count(`${protocol} refusals as too large`)
+    else
+      this.#report(`record ${record.number} is refused as too large, although the limit allows it`)
+  }
+
   #sendNatively(
-    { core, host }: SimulatedClient,
+    client: SimulatedClient,
     send: SizedSend,
     compression: Compression,
     ended: () => void,
   ): void {
+    const { core, host } = client
     const records = send.records.map((record) => ({
       ...{ topic, partition: record.partition, key: Buffer.from(record.key), headers: [] },
-      ...{ value: sizedValue(record), timestampMs: Math.floor(host.wallMs()) },
+      ...{ value: sizedValue(record), timestampMs: this.#timestampMs(client) },
     }))
     const settled = (error: QuorateError | undefined): void => {
       if (error === undefined) send.outcome = 'acked'
@@ -221,6 +303,7 @@ class LargeTraffic implements FeatureHooks {
         !hasTrueClocks(this.#cluster.plan) && error?.message.includes('check the clocks')
       if (error && unexpected.test(error.code) && !isExcused)
         this.#report(`a send fails: ${error.message}`)
+      if (error?.code.endsWith('_TOO_LARGE')) this.#refusedAsTooLarge('native', send.records[0]!)
       ended()
     }
     const deliveryTimeoutMs = this.#isCalm ? stepMs : deliveryMs
@@ -248,7 +331,7 @@ class LargeTraffic implements FeatureHooks {
     }
   }
 
-  #stream(name: string, receive: (partition: number, record: ReceivedValue) => void): void {
+  #stream(name: string, receive: (partition: number, record: DecodedRecord) => void): void {
     const { core, host } = this.#workload.reader
     let hasStarted = false
     const reader = core.reader(
@@ -278,6 +361,11 @@ class LargeTraffic implements FeatureHooks {
       },
     )
     this.#closers.push(() => reader.close())
+  }
+
+  #startLateGroup(): void {
+    if (this.#isGroupLate) this.#consume()
+    this.#isGroupLate = false
   }
 
   #consume(): void {
@@ -312,6 +400,8 @@ class LargeTraffic implements FeatureHooks {
   #handle(received: ReceivedValue): boolean {
     const record = this.#ledger.identify('the group', received)
     if (record === undefined) return true
+    if (this.#ledger.hasAppendTime) this.#count('append times in the group')
+    if (this.#limit.isLowered && isLarge(record)) this.#count('deliveries under a lowered limit')
     const isDue = this.#ledger.stored.filter(isLarge).indexOf(record) % 2 === 0
     const rejects = this.#plan.deadLetters === 1 && isDue && !this.#isReplaying
     if (!rejects && isLarge(record) && !this.#handled.has(record))
@@ -326,7 +416,7 @@ class LargeTraffic implements FeatureHooks {
     const { core, host } = this.#workload.reader
     const copied = new Set<SizedRecord | undefined>()
     this.#stream(letterTopicName(largeGroup), (_partition, record) => {
-      copied.add(this.#ledger.identify('the dead-letter queue', record))
+      copied.add(this.#identifyCopy(record))
     })
     // A record whose rejection was lost is delivered again, and is then handled instead.
     this.#await(() => this.#unhandled(copied))
@@ -342,6 +432,23 @@ class LargeTraffic implements FeatureHooks {
     }
     replay()
     this.#await(() => this.#unhandled(new Set()))
+  }
+
+  /**
+   * Returns the record of a dead letter. Under a lowered limit, the copy of a compressed large record has the stored batch
+   * as its value. A replay skips such a copy, so the record counts as handled.
+   */
+  #identifyCopy(copy: DecodedRecord): SizedRecord | undefined {
+    const receiver = 'the dead-letter queue'
+    const isBatch = decodeLetterCopy(copy).cause === 'undecodable'
+    if (!isBatch || copy.value === null) return this.#ledger.identify(receiver, copy)
+    const record = this.#ledger.identify(receiver, decodeBatch(copy.value)[0]!)
+    if (record === undefined) return undefined
+    if (!this.#limit.hasBegun || !this.#inSmallBatches.has(record))
+      this.#report(`the dead letter of record ${record.number} cannot be replayed`)
+    this.#handled.add(record)
+    this.#count('dead letters of a lowered limit')
+    return record
   }
 
   #unread(): string | undefined {

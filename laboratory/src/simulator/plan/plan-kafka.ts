@@ -44,6 +44,8 @@ export const kafkaFields = {
   everyMs: s.between(1, 60_000),
   /** How long a Fetch may wait for records. */
   fetchWaitMs: s.between(10, 10_000),
+  /** The consumers' `fetch.min.bytes`. Defaults to 1. */
+  fetchMinBytes: s.optional(s.between(1, 100_000_000)),
   /** The age at which a client refreshes its metadata, even though no request has failed. */
   metadataAgeMs: s.between(0, 600_000),
   /** A client closes its connection if a response takes this long, plus the wait that the request itself allows. */

@@ -17,6 +17,10 @@ export const largeFields = {
   compacts: s.between(0, 1),
   /** With 1, the group turns every other large record into a dead letter, and replays it after the faults. */
   deadLetters: s.between(0, 1),
+  /** With 1, the topic has the timestamp type `LogAppendTime`. Defaults to 0. */
+  appendTime: s.optional(s.between(0, 1)),
+  /** How many times the topic's size limit is lowered and raised again. Each time adds two large records. Defaults to 0. */
+  limitChanges: s.optional(s.between(0, 10)),
 }
 
 export interface PlanLarge extends Shape<typeof largeFields> {}
@@ -28,4 +32,6 @@ export const tameLarge: PlanLarge = {
   otherBytesMax: mebibyte + 1_000,
   compacts: 0,
   deadLetters: 0,
+  appendTime: 0,
+  limitChanges: 0,
 }

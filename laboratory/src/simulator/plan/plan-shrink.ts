@@ -245,6 +245,8 @@ const tamings: readonly ((plan: Plan) => Plan)[] = [
   ...inSection('large', tameLarge),
   ...inSection('backup', tameBackup),
   ...inSection('kafka', tameKafka),
+  (plan) =>
+    plan.kafka?.fetchMinBytes ? { ...plan, kafka: { ...plan.kafka, fetchMinBytes: 1 } } : plan,
   ...inSection('consumerProtocol', tameConsumerProtocol),
   ...inSection('growth', tameGrowth),
   ...inSection('compaction', tameCompaction),

@@ -1,5 +1,5 @@
-// A simulated Kafka client of the topic with large records. It sends each batch once, alone or in a transaction, and so
-// needs no sequence numbers to be stored at most once.
+// A simulated Kafka client of the topic with large records. Each producer has one batch for a partition, which it sends
+// alone or in a transaction. Only an idempotent producer sends its batch a second time.
 
 import { sleep, type Task } from '@quorate/node/scheduling/task'
 import { type Compression, chunksOf, decodeBatch, splitBatches } from '@quorate/protocol'
@@ -19,28 +19,58 @@ import {
 import { backoffMs, type KafkaStatus, type SimulatedKafkaClient } from './client.ts'
 import { fencingErrorsOf, markTransactional } from './transactional-producer.ts'
 
+type Producer = Omit<KafkaProducer, 'transactionalId'> & { readonly transactionalId?: string }
+
 const { name: topic } = largeTopic
 const transactionTimeoutMs = 10_000
 const fetchWaitMs = 500
 /** The errors after which a batch may have been stored. */
 const unknownOutcomes: readonly KafkaStatus[] = ['DISCONNECTED', 'REQUEST_TIMED_OUT']
 
+const resendMsMax = 2_000
+
+/** How the records of one send are produced, and who learns about the responses. */
+export interface Producing {
+  readonly compression: Compression
+  /** Whether a batch outside a transaction is sent twice, as if its first response had been lost. */
+  readonly resends: boolean
+  timestampMs(): number
+  acknowledged(record: SizedRecord, logAppendTimeMs: number, isResend: boolean): void
+  refusedAsTooLarge(record: SizedRecord): void
+}
+
 /** Sends the only record of `send`, and sets its outcome. */
-export function* produceLarge(
+export function* produceLarge(client: SimulatedKafkaClient, send: SizedSend, how: Producing): Task {
+  const record = send.records[0]!
+  const producer = how.resends ? yield* idempotentProducer(client, record.partition) : undefined
+  const statuses = [yield* produce(client, record, how, producer)]
+  if (producer) {
+    yield* sleep(client.draw('resend', resendMsMax))
+    statuses.push(yield* produce(client, record, how, producer, true))
+  }
+  if (statuses.includes('NONE')) send.outcome = 'acked'
+  else if (!statuses.some((status) => unknownOutcomes.includes(status)))
+    send.outcome = 'not-applied'
+}
+
+/** Returns a new producer id with its epoch, or undefined if the node gives none. */
+function* idempotentProducer(
   client: SimulatedKafkaClient,
-  send: SizedSend,
-  compression: Compression,
-): Task {
-  const status = yield* produce(client, send.records[0]!, compression)
-  if (status === 'NONE') send.outcome = 'acked'
-  else if (!unknownOutcomes.includes(status)) send.outcome = 'not-applied'
+  partition: number,
+): Task<Producer | undefined> {
+  const connection = yield* client.connect(yield* leaderOf(client, partition))
+  const body = { transactionalId: null, transactionTimeoutMs }
+  const given = yield* client.request(connection, 'InitProducerId', body)
+  if (given === undefined || client.groupStatus('InitProducerId', given.errorCode) !== 'NONE')
+    return undefined
+  return { producerId: given.producerId, producerEpoch: given.producerEpoch }
 }
 
 /** Sends records to different partitions in one transaction, and sets the outcome of `send`. */
 export function* transactLarge(
   client: SimulatedKafkaClient,
   send: SizedSend,
-  compression: Compression,
+  how: Producing,
 ): Task {
   const transactionalId = client.name
   const fenced = fencingErrorsOf(client)
@@ -62,7 +92,7 @@ export function* transactLarge(
   const code = added?.results[0]?.partitions[0]?.errorCode
   let committed = client.groupStatus('AddPartitionsToTxn', code, ...fenced) === 'NONE'
   for (const record of send.records)
-    committed &&= (yield* produce(client, record, compression, producer)) === 'NONE'
+    committed &&= (yield* produce(client, record, how, producer)) === 'NONE'
   if (committed) send.outcome = 'unknown'
   const ended = yield* client.request(connection, 'EndTxn', { ...producer, committed })
   if (client.groupStatus('EndTxn', ended?.errorCode, ...fenced) === 'NONE' && committed)
@@ -79,12 +109,13 @@ export function* fetchLarge(
   partition: number,
   positions: number[],
 ): Task {
+  const minBytes = client.stage.plan.fetchMinBytes ?? 1
   for (;;) {
     const connection = yield* client.connect(yield* leaderOf(client, partition))
     const from = positions[partition]!
     const partitions = [{ partition, fetchOffset: from, partitionMaxBytes: mebibyte }]
     const topics = [{ topic, topicId: client.topicId, partitions }]
-    const body = { maxWaitMs: fetchWaitMs, minBytes: 1, maxBytes: mebibyte, topics }
+    const body = { maxWaitMs: fetchWaitMs, minBytes, maxBytes: mebibyte, topics }
     const response = yield* client.request(connection, 'Fetch', body, fetchWaitMs)
     const result = response?.responses[0]?.partitions[0]
     if (client.leaderStatus('Fetch', result?.errorCode, 'UNKNOWN_TOPIC_ID') !== 'NONE')
@@ -99,17 +130,18 @@ export function* fetchLarge(
 function* produce(
   client: SimulatedKafkaClient,
   record: SizedRecord,
-  compression: Compression,
-  producer?: KafkaProducer,
+  how: Producing,
+  producer?: Producer,
+  isResend = false,
 ): Task<KafkaStatus> {
   const connection = yield* client.connect(yield* leaderOf(client, record.partition))
-  const timestampMs = Math.floor(client.host.wallMs())
+  const timestampMs = how.timestampMs()
   const batch = encodeBatchWithin(
     [{ key: Buffer.from(record.key), value: sizedValue(record), timestampMs }],
-    { ...(producer ? { ...producer, baseSequence: 0 } : noProducer), compression },
+    { ...(producer ? { ...producer, baseSequence: 0 } : noProducer), compression: how.compression },
     maxLargeBatchBytes,
   )
-  if (producer) markTransactional(batch)
+  if (producer?.transactionalId) markTransactional(batch)
   const partitionData = [{ index: record.partition, records: chunksOf(batch) }]
   const body = {
     ...producer,
@@ -118,9 +150,13 @@ function* produce(
     topicData: [{ name: topic, partitionData }],
   }
   const response = yield* client.request(connection, 'Produce', body)
-  const code = response?.responses[0]?.partitionResponses[0]?.errorCode
+  const result = response?.responses[0]?.partitionResponses[0]
   const fenced = producer ? [...fencingErrorsOf(client), 'UNKNOWN_PRODUCER_ID' as const] : []
-  return client.leaderStatus('Produce', code, 'REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS', ...fenced)
+  const handled = ['REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS', 'MESSAGE_TOO_LARGE'] as const
+  const status = client.leaderStatus('Produce', result?.errorCode, ...handled, ...fenced)
+  if (result && status === 'NONE') how.acknowledged(record, result.logAppendTimeMs, isResend)
+  if (status === 'MESSAGE_TOO_LARGE') how.refusedAsTooLarge(record)
+  return status
 }
 
 function* leaderOf(client: SimulatedKafkaClient, partition: number): Task<string> {

@@ -61,9 +61,13 @@ function* fetchFrom(
   })
   const topics = [{ topic: topicName, topicId: client.topicId, partitions }]
   const isolationLevel = client.draw('isolation', 2)
-  const body = { maxWaitMs: plan.fetchWaitMs, minBytes: 1, isolationLevel, topics }
+  const minBytes = plan.fetchMinBytes ?? 1
+  const body = { maxWaitMs: plan.fetchWaitMs, minBytes, isolationLevel, topics }
   const response = yield* client.request(connection, 'Fetch', body, plan.fetchWaitMs)
   const results = response?.responses[0]?.partitions
+  const bytes = results?.reduce((sum, { records }) => sum + (records?.byteLength ?? 0), 0) ?? 0
+  if (minBytes > 1 && bytes > 0)
+    client.stage.count(`fetches ${bytes < minBytes ? 'below' : 'that reach'} their minimum`)
   for (const [partition, position] of positions) {
     const result = results?.find(({ partitionIndex }) => partitionIndex === partition)
     const code = result?.errorCode
