@@ -63,7 +63,12 @@ test('an entry that exceeds the size of WAL files gets a larger file, and surviv
 describe('entries move before their WAL file is full', () => {
   test('once a log has 2 MiB of them, without a read from the WAL', () => {
     const node = new TestNode('early', roomy).open()
-    node.disk.fail({ operation: 'read', path: /wal-/, code: 'EIO', times: Number.POSITIVE_INFINITY })
+    node.disk.fail({
+      operation: 'read',
+      path: /wal-/,
+      code: 'EIO',
+      times: Number.POSITIVE_INFINITY,
+    })
     commit(node, 17)
     expect(moved(node.run(1000))).toBe(0)
     commit(node, 1)
