@@ -103,7 +103,7 @@ describe('large entries', () => {
   test('stay cached for their move, although they exceed the usual limit of the cache', () => {
     const node = new TestNode('large-cached', options).open()
     commit(node, 3, 3 * mib)
-    expect(node.log().cachedFrom).toBe(1)
+    expect(node.storage.metrics().cachedBytes).toBeGreaterThan(9 * mib)
   })
 })
 
