@@ -127,6 +127,10 @@ const stepsOf: Readonly<Record<string, Steps>> = {
 const clusterCommand =
   /quorate (?:cluster (?:status|degrade)|doctor|\w+ (?:create|describe|ls))(?<!backup \w+)\b(?: TOPIC| GROUP)?/g
 
+/** Matches the advice that a node or the client library adds for programs. Here it would repeat the next step. */
+const adviceForPrograms =
+  /; (?:create it with: quorate topic create \S+|raise the option maxMessageBytes of topic \S+ to send it)/
+
 function whatHappened(
   error: unknown,
   { command, flags = '' }: FailureContext,
@@ -140,8 +144,7 @@ function whatHappened(
     const next = usageCodes.has(error.code)
       ? help
       : step.replace(clusterCommand, (line) => line + flags)
-    // A node adds this advice for programs. Here it would repeat `next`.
-    const message = error.message.replace(/; create it with: quorate topic create \S+/, '')
+    const message = error.message.replace(adviceForPrograms, '')
     return { code: error.code, message, next }
   }
   const message = error instanceof Error ? error.message : String(error)
@@ -241,8 +244,9 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_CLOSED: 'run the command again',
 
   QUORATE_RECORD_TOO_LARGE:
-    'allow up to 17MiB with quorate topic alter TOPIC --max-message-bytes SIZE, or store the payload elsewhere and send a reference to it',
-  QUORATE_BATCH_TOO_LARGE: 'send smaller records',
+    'if the record is smaller than 17MiB, allow it with quorate topic alter TOPIC --max-message-bytes SIZE; otherwise store the payload elsewhere and send a reference to it',
+  QUORATE_BATCH_TOO_LARGE:
+    'send smaller records, or allow up to 17MiB with quorate topic alter TOPIC --max-message-bytes SIZE',
   QUORATE_CORRUPT_BATCH: report,
   QUORATE_PRODUCER_FENCED: 'run the command again',
   QUORATE_OUT_OF_ORDER_SEQUENCE: report,

@@ -209,6 +209,7 @@ export {
   delayMsMax,
   idempotencyHashes,
   idempotencyKeyHash,
+  largeRecordAdvice,
   partitionForIdempotency,
   relativeDelay,
   type SendTerms,

@@ -79,7 +79,7 @@ describe('a request to the HTTP API', () => {
       [['GET topics', '', { host: 'evil.example@127.0.0.1' }], 400, 'valid Host header'],
       [['POST topics'], 405, 'use GET, HEAD'],
       [['GET nothing'], 404, 'openapi.json'],
-      [[send, large, { connection: 'keep-alive' }], 413, 'at most 2097152 bytes'],
+      [[send, large, { connection: 'keep-alive' }], 413, 'at most 2097152 bytes; only the Node.js'],
       [[send, large, { connection: 'keep-alive', 'transfer-encoding': 'chunked' }], 413, 'at most'],
       [[send, { key: 'k' }], 400, 'but has none'],
       [[send, { key: 'k', value: null }], 400, 'to delete a key, set tombstone to true'],

@@ -94,6 +94,10 @@ export function sizeRefusal(
   )
 }
 
+/** The advice for a record that is too large for HTTP or a plain NATS request, whatever its topic allows. */
+export const largeRecordAdvice =
+  'only the Node.js client library, the quorate command and Kafka clients can send records above 960 KiB'
+
 const hashDigits = 32
 
 /**

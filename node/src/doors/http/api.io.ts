@@ -4,7 +4,7 @@
 
 import { performance } from 'node:perf_hooks'
 import { QuorateError } from '@quorate/protocol'
-import { httpApiPrefix } from '@quorate/protocol/private'
+import { httpApiPrefix, largeRecordAdvice } from '@quorate/protocol/private'
 import type { EventLog } from '../../observe/log.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import { ConsoleFiles, pageText } from './console-files.io.ts'
@@ -272,8 +272,11 @@ export class HttpApi {
       await exchange.discardBody(this.#limits.bodyBytesMax)
       throw refusal
     }
+    const advice = endpoint.id === 'sendRecord' ? largeRecordAdvice : undefined
     const bytes =
-      endpoint.method === 'GET' ? undefined : await exchange.readBody(this.#limits.bodyBytesMax)
+      endpoint.method === 'GET'
+        ? undefined
+        : await exchange.readBody(this.#limits.bodyBytesMax, advice)
     const idempotencyKey = exchange.incoming.headers['idempotency-key']?.toString()
     function* decode(): Steps<unknown> {
       const body = bytes === undefined ? {} : yield* parseBody(bytes, endpoint.verbatim)

@@ -124,20 +124,21 @@ export class Exchange {
     if (!this.caller.closed) this.#release = this.#socket.hold()
   }
 
-  async readBody(bytesMax: number): Promise<Uint8Array> {
+  /** `advice` is added to the error for a body of more than `bytesMax`. */
+  async readBody(bytesMax: number, advice?: string): Promise<Uint8Array> {
     const { headers } = this.incoming
     checkMediaType(headers['content-type'], headers['content-encoding'])
-    if (Number(headers['content-length']) > bytesMax) throw tooLarge(bytesMax)
+    if (Number(headers['content-length']) > bytesMax) throw tooLarge(bytesMax, advice)
     if (this.caller.closed) throw closed()
     this.#release()
     try {
-      return await this.#readBytes(bytesMax)
+      return await this.#readBytes(bytesMax, advice)
     } finally {
       if (!this.caller.closed) this.#release = this.#socket.hold()
     }
   }
 
-  #readBytes(bytesMax: number): Promise<Uint8Array> {
+  #readBytes(bytesMax: number, advice: string | undefined): Promise<Uint8Array> {
     const { incoming } = this
     const load = this.#load
     const { login } = this.caller
@@ -159,7 +160,7 @@ export class Exchange {
       }
       const take = (piece: Uint8Array): void => {
         const size = piece.byteLength
-        if (byteLength + size > bytesMax) refuse(tooLarge(bytesMax))
+        if (byteLength + size > bytesMax) refuse(tooLarge(bytesMax, advice))
         else if (!load.bodyBytes.take(login, size)) {
           refuse(
             new QuorateError(

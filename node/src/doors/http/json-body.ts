@@ -32,11 +32,9 @@ export function checkMediaType(type = '', coding = 'identity'): void {
   }
 }
 
-export function tooLarge(bytesMax: number): QuorateError {
-  return new QuorateError(
-    'QUORATE_PAYLOAD_TOO_LARGE',
-    `this request's body may have at most ${bytesMax} bytes`,
-  )
+export function tooLarge(bytesMax: number, advice?: string): QuorateError {
+  const detail = `this request's body may have at most ${bytesMax} bytes`
+  return new QuorateError('QUORATE_PAYLOAD_TOO_LARGE', advice ? `${detail}; ${advice}` : detail)
 }
 
 /** Parses a body, which may begin with a byte-order mark. An empty body stands for `{}`. */

@@ -18,6 +18,7 @@ import {
   delayedBundleBytesMax,
   idempotencyHashes,
   invalid,
+  largeRecordAdvice,
   noProducer,
   partitionForIdempotency,
   quietDurationMs,
@@ -84,7 +85,8 @@ function checkRecord(given: SendRecord, at: number, nowMs: number): CheckedRecor
   const record = { ...content, headers, timestampMs: nowMs, at, partition, terms }
   const sizeBytes = sizeOf(record)
   const refusal = sizeRefusal(sizeBytes)
-  if (refusal !== undefined) throw refusal
+  if (refusal !== undefined)
+    throw new QuorateError(refusal.code, `${refusal.detail}; ${largeRecordAdvice}`)
   return { ...record, sizeBytes }
 }
 

@@ -205,7 +205,10 @@ describe('send', () => {
         outcome: 'not-applied',
       })
     }
-    expect(send(name, 'v'.repeat(1_000_000)).error.code).toBe('QUORATE_RECORD_TOO_LARGE')
+    expect(send(name, 'v'.repeat(1_000_000)).error).toMatchObject({
+      code: 'QUORATE_RECORD_TOO_LARGE',
+      message: expect.stringContaining('can send records above 960 KiB'),
+    })
     expect(send('$dlq.mail', 'v').error.code).toBe('QUORATE_INVALID_TOPIC')
     expect(values(name)).toEqual([])
     expect(plain.call('delayed', name)).toEqual({ records: [] })
