@@ -65,7 +65,10 @@ function statusWarnings(status: ClusterStatus, all: readonly Diagnosis[]): strin
   const isNew = (limit: string): boolean =>
     !causes.some((cause) => cause.startsWith(`the limit ${limit} `))
   const topics = all.map(({ topic }) => topic)
+  const away = status.nodes.filter(({ up }) => !up)
   return [
+    // These lines do not fail `--check`, because the diagnosis itself says whether a missing node causes a backlog.
+    ...away.map(({ node }) => `~ ${node} does not answer; see quorate cluster status`),
     ...limitWarnings(status.nodes, isNew),
     ...clockWarnings(status),
     ...tlsWarnings(status),
@@ -108,8 +111,12 @@ export function doctorText(all: readonly Diagnosis[], inDetail: boolean): string
   return `${[...(byKind.get(true) ?? []).map(diagnosisText), lines.join('\n')].filter(Boolean).join('\n\n')}\n`
 }
 
-function setAside({ deadLetters = 0, parked = 0, recordsWithoutCommit = 0 }: Evidence): string[] {
+function setAside(evidence: Evidence): string[] {
+  const { deadLetters = 0, parked = 0, recordsWithoutCommit = 0, waitingMembers = 0 } = evidence
   return [
+    ...(waitingMembers > 0
+      ? [`${counted(waitingMembers, 'member')} waiting for a change of the group protocol`]
+      : []),
     ...(deadLetters > 0 ? [counted(deadLetters, 'dead letter')] : []),
     ...(parked > 0 ? [counted(parked, 'parked record')] : []),
     ...(recordsWithoutCommit > 0

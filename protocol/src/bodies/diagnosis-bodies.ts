@@ -128,6 +128,8 @@ export interface MemberEvidence extends Shape<typeof memberFields> {}
 const evidenceFields = {
   /** The number of records in the partitions for which a Kafka group has not committed, if any. `lag` excludes them. */
   recordsWithoutCommit: optional(count),
+  /** The members of a Kafka group that get no partitions until those with the other group protocol have left, if any. */
+  waitingMembers: optional(count),
   /** The number of records that are not settled. */
   lag: optional(integer),
   /** The age of the oldest unsettled record. */

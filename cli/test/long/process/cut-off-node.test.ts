@@ -36,5 +36,8 @@ test('--check fails on a problem, and a node that is cut off does not blame the 
   await until('n2 and n3 have a leader', async () => (await runAtAll('topic ls')).exitCode === 0)
   const status = JSON.parse((await runAtAll('cluster status -o json')).stdout)
   expect(status.answeredBy).toMatch(/^n[23]$/)
+  await until('doctor names the missing node', async () =>
+    (await runAtAll('doctor')).stdout.includes('~ n1 does not answer'),
+  )
   expect((await runAtAll('topic create more --replicas 1')).exitCode).toBe(0)
 })

@@ -218,6 +218,7 @@ export function evidenceOf(facts: Facts): Evidence {
   return {
     lag: sums.lag,
     ...(facts.recordsWithoutCommit ? { recordsWithoutCommit: facts.recordsWithoutCommit } : {}),
+    ...(facts.kafkaWaiting && { waitingMembers: facts.kafkaWaiting.count }),
     ...(ageMs !== undefined && { ageMs }),
     ...(now && { now: roundedRates(now) }),
     ...(usual && usual.arrival > 0 && { usual: roundedRates(usual) }),

@@ -1,6 +1,7 @@
 // The consumer protocol of KIP-848 on simulated nodes: its requests, its subscriptions, failovers, and the tools.
 
 import { descriptionText } from '@quorate/cli/group/describe'
+import { doctorText } from '@quorate/cli/group/doctor'
 import { describe, expect, test } from 'vitest'
 import { kafkaErrors } from '../../../src/api/kafka-errors.ts'
 import { kafkaLevel } from '../../../src/limits/level.ts'
@@ -228,6 +229,7 @@ test('members of the second protocol wait, and `group describe` and `doctor` say
     verdict: 'healthy',
     cause: expect.stringContaining('1 member with group.protocol=consumer waits'),
   })
+  expect(doctorText([rig.diagnose('g')], false)).toContain('healthy, 1 member waiting')
   expect(errorIn(described(member.client))).toBe('GROUP_ID_NOT_FOUND')
   expect(
     member.client.request('DescribeGroups', { groups: ['g'] }).groups[0]!.members,
