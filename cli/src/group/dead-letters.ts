@@ -1,5 +1,5 @@
 // `quorate dlq` lists, shows, replays and removes the dead letters of a group.
-import type { DeadLetter, DeadLetterFilter } from '@quorate/client'
+import type { Client, DeadLetter, DeadLetterFilter } from '@quorate/client'
 import { counted } from '@quorate/node/text/units'
 import { checkGroup, checkText, givenOnly, optionalTime, wholeNumber } from '../common/arguments.ts'
 import { type CliCommand, collect } from '../common/command.ts'
@@ -151,6 +151,7 @@ async function take(
   const filter = filterOf(options)
   const { count } = await withClient(options, async ({ admin }) => {
     const first = await admin[call](name, { ...filter, dryRun: dryRun || !yes })
+    if (first.count === 0 && verb === 'replay') await noteUndecodable(admin, name, filter)
     if (dryRun || yes || first.count === 0) return first
     const question = `${verb} ${counted(first.count, 'dead letter')} of group ${name}?`
     await confirmByName(question, name, `nothing was ${done}`)
@@ -158,6 +159,20 @@ async function take(
   })
   const text = `${dryRun ? `would ${verb}` : done} ${counted(count, 'dead letter')} of ${name}`
   printResult(options.output, { group: name, count, dryRun }, text)
+}
+
+/** Explains a replay that has found nothing, although the filter selects a dead letter. */
+async function noteUndecodable(
+  admin: Client['admin'],
+  group: string,
+  filter: DeadLetterFilter,
+): Promise<void> {
+  // The note is optional, so a failure to list the dead letters must not fail the command.
+  const [left] = await admin.listDeadLetters(group, { ...filter, limit: 1 }).catch(() => [])
+  if (!left?.error.startsWith('undecodable:')) return
+  process.stderr.write(
+    `a dead letter that could not be decoded, such as ${left.id}, cannot be replayed; quorate dlq show prints the reason\n`,
+  )
 }
 
 function filterOf(options: FilterOptions): DeadLetterFilter & { since?: Date; until?: Date } {

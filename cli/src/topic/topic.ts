@@ -172,7 +172,7 @@ async function runList(options: ClientOptions): Promise<void> {
     }
   })
   printRows(format, rows, topics)
-  for (const each of topics) noteClosing(each)
+  for (const each of topics) printNotes(format, each)
   if (rows.length === 0)
     process.stderr.write(
       `there are no topics; to create one: quorate topic create orders${targetFlags(options)}\n`,
@@ -192,7 +192,7 @@ function summaryRow(format: OutputFormat, topic: TopicSummary): OutputRow {
  * select columns by position.
  */
 const optionsBeforeSize = 3
-/** These options appear only in JSON, because the table is wide and few topics use them. */
+/** These options have no column, because the table is wide and few topics use them. `otherOptionsNote` names them. */
 const optionsWithoutColumn = [
   'deleteRetentionMs',
   'minCompactionLagMs',
@@ -222,13 +222,26 @@ function optionColumns(topic: TopicSummary, options: readonly TopicOption[]): Ou
   return Object.fromEntries(columns)
 }
 
-function noteClosing({ topic: name, closing }: TopicSummary): void {
+/** Returns a line with the options that have no column and differ from their defaults, or an empty string. */
+export function otherOptionsNote(topic: TopicSummary): string {
+  const flags = topicOptionList.flatMap((option) => {
+    const value = topic[option.name] ?? option.default
+    if (!optionsWithoutColumn.includes(option.name) || value === option.default) return []
+    return `${option.flag} ${topicOptionText(option, value)}`
+  })
+  return flags.length === 0 ? '' : `${topic.topic} also has ${flags.join(' ')}\n`
+}
+
+function printNotes(format: OutputFormat, topic: TopicSummary): void {
+  const { topic: name, closing } = topic
+  if (format === 'table') process.stderr.write(otherOptionsNote(topic))
   if (!closing) return
   process.stderr.write(`${name} is closing; see what it waits for: quorate topic rm '${name}'\n`)
 }
 
 function printSummary(format: OutputFormat, topic: TopicSummary): void {
   printRows(format, [{ ...summaryRow(format, topic), ...lastColumns(format, topic) }], topic)
+  printNotes(format, topic)
 }
 
 async function runDescribe(name: string, options: ClientOptions): Promise<void> {
@@ -240,7 +253,7 @@ async function runDescribe(name: string, options: ClientOptions): Promise<void> 
     ),
   )
   printRows(options.output, rows, topic)
-  noteClosing(topic)
+  printNotes(options.output, topic)
   process.stderr.write(kafkaOptionsNote(topic))
   const copied = topic.partitionStates.filter(({ replicas }) =>
     replicas.some((replica) => 'learner' in replica),
@@ -267,7 +280,10 @@ export function kafkaOptionsNote({
   const lines = kafkaOptions.flatMap(({ name, value, effect, usedValue }) => {
     if (effect === 'full') return []
     const used = usedValue === String(unlimited) ? 'unlimited' : usedValue
-    const outcome = effect === 'none' ? 'is kept, but has no effect' : `takes effect as ${used}`
+    const outcome =
+      effect === 'none'
+        ? 'is kept, but has no effect'
+        : `takes effect as ${used}, the nearest supported value`
     return `the Kafka option ${name}=${value.trim()} ${outcome}\n`
   })
   return lines.join('')

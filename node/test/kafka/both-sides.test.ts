@@ -86,6 +86,16 @@ test('a batch whose records do not match its header fails a stream, and is one d
     ])
   }))
 
+test('the dead letter of a record that was compressed from several MiB names the option that would allow it', () =>
+  onBothSides(1, async (scene) => {
+    produce(scene, kafkaBatch([{ value: 'x'.repeat(2_000_000) }], 'gzip'))
+    produce(scene, plain)
+    expect((await consumed(scene)).map(({ offset }) => offset)).toEqual([1])
+    expect(await scene.client.admin.listDeadLetters('g')).toMatchObject([
+      { error: expect.stringMatching(/maxMessageBytes.*cannot be replayed/) },
+    ])
+  }))
+
 test('a record that is too large for a group becomes a dead letter with its content, also after a replay', () =>
   onBothSides(1, async (scene) => {
     const { admin } = scene.client

@@ -123,3 +123,22 @@ test('a topic that `quorate consume` finds first inherits the settings of the pa
   expect(taken).toMatchObject({ exitCode: 0, stdout: 'eu\n' })
   expect(await client.admin.describeGroup('mail')).toMatchObject([settings])
 })
+
+test('the commands show a raised size limit, and explain a dead letter that cannot be replayed', async () => {
+  const { server } = await bench.dev(['--nodes', '1'])
+  const quorate = (line: string) => bench.run([...line.split(' '), '--server', server])
+  const client = await connect(server)
+  onTestFinished(() => client.close({ signal: AbortSignal.abort() }))
+  const created = await quorate('topic create scans --partitions 1 --max-message-bytes 4MiB')
+  expect(created.stderr).toBe('scans also has --max-message-bytes 4MiB\n')
+  const scans = topic('scans', { codec: 'text' })
+  await client.producer({ compression: 'gzip' }).send(scans, 'x'.repeat(2_000_000))
+  await client.admin.alterTopic(scans, { maxMessageBytes: 1_048_588 })
+  await client.consume(scans, { group: 'ocr' }, () => {})
+  await expect.poll(() => client.admin.listDeadLetters('ocr'), { timeout: 20_000 }).toHaveLength(1)
+  expect(await quorate('dlq replay ocr --yes')).toMatchObject({
+    exitCode: 0,
+    stdout: 'replayed 0 dead letters of ocr\n',
+    stderr: expect.stringContaining('such as scans/0/0, cannot be replayed'),
+  })
+})

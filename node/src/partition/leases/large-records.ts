@@ -19,6 +19,9 @@ const tooLarge = errorText(
   `too large: a group cannot receive a record of more than ${maxBatchBytes} bytes`,
 )
 const inflatesTooFar = errorText(`undecodable: it inflates to more than ${maxBatchBytes} bytes`)
+const needsOption = errorText(
+  `${inflatesTooFar.text}, which the topic's option maxMessageBytes does not allow; read the record from the topic, because it cannot be replayed`,
+)
 
 /** Returns true for a large record that a member could receive. */
 export function isDeliverableLarge(records: WalkedBatch, offset: number): boolean {
@@ -46,7 +49,8 @@ export function mayBeLarge(
 }
 
 export function whyTooLarge(records: WalkedBatch, offset: number): ErrorText {
-  return records.byteLengthOf(offset) <= maxStoredBatchBytes ? tooLarge : inflatesTooFar
+  if (records.byteLengthOf(offset) <= maxStoredBatchBytes) return tooLarge
+  return isDeliverableLarge(records, offset) ? needsOption : inflatesTooFar
 }
 
 /** Makes a record a dead letter with the next cursor entry, without any attempt to deliver it. */
