@@ -28,6 +28,8 @@ export interface ImageRecord {
   readonly value: string
   readonly appendTimeMs: number
   readonly hasTtl: boolean
+  /** The stored size of the record's batch. */
+  readonly batchBytes: number
 }
 
 export interface PartitionImage extends BackupPartition {
@@ -94,6 +96,6 @@ function recordsOfBatch(batch: Chunks, appendTimeMs: number): ImageRecord[] {
       key: key === null ? undefined : decoder.decode(key),
       value: decoder.decode(value ?? undefined),
     }
-    return { offset, ...texts, appendTimeMs, hasTtl }
+    return { offset, ...texts, appendTimeMs, hasTtl, batchBytes: batch.byteLength }
   })
 }

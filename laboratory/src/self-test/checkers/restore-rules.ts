@@ -7,11 +7,18 @@ import type { GroupRecord } from '@quorate/node/metadata/group-record'
 import { letterTopicOf } from '@quorate/node/metadata/letter-topics'
 import { type Cursor, firstUnsettled, isParked } from '@quorate/node/partition/cursors/cursor'
 import { cursors } from '@quorate/node/partition/parts/cursors'
-import { deadLetters } from '@quorate/node/partition/parts/dead-letters'
+import { deadLettersOf } from '@quorate/node/partition/parts/dead-letter-rows'
+import { type DeadLetters, deadLetters } from '@quorate/node/partition/parts/dead-letters'
 import { delays } from '@quorate/node/partition/parts/delays'
 import { holds } from '@quorate/node/partition/parts/holds'
 import { parseShardKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
-import { kafkaTopicName, topicOption } from '@quorate/protocol/private'
+import { maxBatchBytes } from '@quorate/protocol'
+import {
+  allowsLargeRecords,
+  kafkaTopicName,
+  maxStoredBatchBytes,
+  topicOption,
+} from '@quorate/protocol/private'
 import type {
   CommitHistory,
   EntryFacts,
@@ -264,13 +271,14 @@ function checkGroup(
   const isOvertaken = cursor === undefined || (last?.lost ?? 0) > cursor.lost
   const start = (isOvertaken ? is : was).machine.logStart.offset
   const { end } = observed.read.get(shardKey(was.shard.shard))!
-  for (const { offset, hasTtl } of [...was.records, ...is.records]) {
+  for (const record of [...was.records, ...is.records]) {
+    const { offset, hasTtl } = record
     const isSettled = cursor !== undefined && isSettledIn(cursor, offset)
     const isReceived = delivered?.has(offset) === true
     if (isSettled === true && isReceived)
       return [`group ${group.name} receives the settled record ${was.name}/${offset} again`]
     const mayLeave = hasTtl || group.filter !== undefined || offset < start || offset >= end
-    if (isSettled === false && !isReceived && !mayLeave)
+    if (isSettled === false && !isReceived && !mayLeave && !isDeadBySize(after, group, is, record))
       return [`group ${group.name} skips ${was.name}/${offset}`]
   }
   count(
@@ -280,13 +288,41 @@ function checkGroup(
   return []
 }
 
+/**
+ * Returns true if a large record has become a dead letter, as it must if the backup was taken while its topic's limit was
+ * lowered, and its batch is too small to prove that the limit was ever higher.
+ */
+function isDeadBySize(
+  after: BackupImage,
+  group: GroupRecord,
+  is: PartitionImage,
+  { offset, value, batchBytes }: ImageRecord,
+): boolean {
+  const isLarge = value.length > maxBatchBytes
+  if (!isLarge || batchBytes > maxStoredBatchBytes || allowsLargeRecords(is.topic.config))
+    return false
+  if (is.machine.part(cursors).get(group.id)?.failures.at(offset)?.dead === true) return true
+  const pages = deadLettersIn(after, group)?.pages() ?? []
+  return pages
+    .flatMap((page) => deadLettersOf(page))
+    .some(
+      (each) =>
+        each.groupId === group.id &&
+        each.originPartition === is.shard.shard.partition &&
+        each.originOffset === offset,
+    )
+}
+
+function deadLettersIn(image: BackupImage, group: GroupRecord): DeadLetters | undefined {
+  const topicId = letterTopicOf(image.metadata.state, group.name)?.id
+  if (topicId === undefined) return undefined
+  return image.partitions.get(shardKey({ topicId, partition: 0 }))?.machine.part(deadLetters)
+}
+
 /** Checks that a partition and a dead-letter queue agree on how many dead letters have moved. Replays rely on that. */
 function checkDeadLetters(after: BackupImage, group: GroupRecord, is: PartitionImage): string[] {
-  const topicId = letterTopicOf(after.metadata.state, group.name)?.id
-  const queue =
-    topicId === undefined ? undefined : after.partitions.get(shardKey({ topicId, partition: 0 }))
   const moved = is.machine.part(cursors).get(group.id)?.moved ?? 0
-  const tally = queue?.machine.part(deadLetters).tallyOf(group.id, is.shard.shard.partition)
+  const tally = deadLettersIn(after, group)?.tallyOf(group.id, is.shard.shard.partition)
   if (tally === undefined || tally.arrived === moved) return []
   return [
     `${is.name} counts ${moved} dead letters of ${group.name}, but their queue counts ${tally.arrived}`,
