@@ -153,7 +153,10 @@ export const transactionAdapters = {
     const fresh = yield* attempt(exchange, 'producer', { body: undefined }, newProducerId)
     if ('error' in fresh) {
       const isDenied = fresh.error.code === 'QUORATE_PERMISSION'
-      const error = isDenied ? 'CLUSTER_AUTHORIZATION_FAILED' : 'COORDINATOR_LOAD_IN_PROGRESS'
+      // A transactional producer must look up its coordinator again. This node may be cut off from the metadata log, and
+      // may have handed the coordinator over for that reason, so retrying here might never succeed.
+      const retry = transactionalId ? 'NOT_COORDINATOR' : 'COORDINATOR_LOAD_IN_PROGRESS'
+      const error = isDenied ? 'CLUSTER_AUTHORIZATION_FAILED' : retry
       return { errorCode: kafkaErrors[error], producerEpoch: -1 }
     }
     const producerId = fresh.value

@@ -1,6 +1,7 @@
 // Tests Kafka transactions in a simulated cluster of three nodes, across failovers and restarts.
 
 import { expect, test } from 'vitest'
+import { KafkaTestClient } from '../../kafka/support.ts'
 import { errorIn } from '../../kafka/topics-rig.ts'
 import { Brokers, TestProducer } from '../../kafka/transactions-rig.ts'
 import { checkedCluster } from '../../node/per-test.ts'
@@ -33,6 +34,16 @@ test('an open transaction survives the loss of its coordinator and of a leader',
   ])
   for (const partition of [0, 1, 2]) expect(brokers.values(partition)).toEqual(['before', 'after'])
   expect(brokers.committed()).toBe(9)
+})
+
+test('a node that cannot issue a producer id sends a transactional producer back to look up its coordinator', () => {
+  const { cluster, brokers } = start(3)
+  const [alone, ...others] = ['n1', 'n2', 'n3'].filter((node) => node !== brokers.coordinatorNode())
+  for (const node of [brokers.coordinatorNode(), ...others]) cluster.crash(node)
+  const client = new KafkaTestClient(cluster, alone)
+  const init = (transactionalId: string | null) =>
+    errorIn(client.request('InitProducerId', { transactionalId, transactionTimeoutMs: 10_000 }))
+  expect([init('one'), init(null)]).toEqual(['NOT_COORDINATOR', 'COORDINATOR_LOAD_IN_PROGRESS'])
 })
 
 test('a participant that was down learns of a commit and of an abort, and the next producer waits for the commit', () => {
