@@ -90,12 +90,15 @@ export function* transactLarge(
   const topics = [{ name: topic, partitions: send.records.map(({ partition }) => partition) }]
   const added = yield* client.request(connection, 'AddPartitionsToTxn', { ...producer, topics })
   const code = added?.results[0]?.partitions[0]?.errorCode
-  let committed = client.groupStatus('AddPartitionsToTxn', code, ...fenced) === 'NONE'
+  const isOpen = client.groupStatus('AddPartitionsToTxn', code, ...fenced) === 'NONE'
+  let committed = isOpen
   for (const record of send.records)
     committed &&= (yield* produce(client, record, how, producer)) === 'NONE'
   if (committed) send.outcome = 'unknown'
   const ended = yield* client.request(connection, 'EndTxn', { ...producer, committed })
-  if (client.groupStatus('EndTxn', ended?.errorCode, ...fenced) === 'NONE' && committed)
+  // As in Kafka, aborting a transaction that has never begun is an error.
+  const expected = isOpen ? fenced : [...fenced, 'INVALID_TXN_STATE' as const]
+  if (client.groupStatus('EndTxn', ended?.errorCode, ...expected) === 'NONE' && committed)
     send.outcome = 'acked'
 }
 
