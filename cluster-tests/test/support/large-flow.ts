@@ -23,7 +23,7 @@ export function kafkaSender(brokers: string, value: Buffer, partitions: number) 
   }
 }
 
-/** Starts a task at fixed intervals, however long the earlier ones take. Returns each task's time from due to done. */
+/** Starts a task at fixed intervals, however long the earlier ones take. Returns the sorted times from due to done. */
 export async function atRate(
   perSecond: number,
   seconds: number,
@@ -37,5 +37,5 @@ export async function atRate(
     if (waitMs > 0) await sleep(waitMs)
     latencies.push(task().then(() => performance.now() - dueMs))
   }
-  return Promise.all(latencies)
+  return (await Promise.all(latencies)).sort((one, other) => one - other)
 }

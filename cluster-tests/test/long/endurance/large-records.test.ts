@@ -12,13 +12,7 @@ import { needs } from '../../support/needs.ts'
 
 const orders = topic('orders', { codec: 'bytes' })
 const patiently = { timeout: 600_000, interval: 500 }
-/** Latencies count only after the warm-up, in which new nodes compile their code and take their memory from the system. */
-const [warmUpSeconds, seconds] = [45, 165]
-/**
- * The program that sends and consumes the large records shares two cores with the nodes. With V8's defaults, it would run a
- * full garbage collection for every 64 MiB of buffers, which takes a quarter of a core.
- */
-const flowFlags = ['--external-memory-accounted-in-global-limit', '--heap-growing-percent=600']
+const seconds = 60
 const flowScript = join(import.meta.dirname, '../../support/large-flow-main.ts')
 
 async function termsOf({ admin }: Client): Promise<unknown[]> {
@@ -31,15 +25,6 @@ const electionsIn = ({ nodes }: PlannedCluster): number =>
     .length
 const peaksOf = ({ nodes }: PlannedCluster): number[] =>
   nodes.map((node) => Math.round(peakMemoryBytes(node) / mib))
-
-/** Splits latencies, which are in the order of their sends, at the end of the warm-up. */
-function phasesOf(latencies: number[]) {
-  const end = (latencies.length * warmUpSeconds) / seconds
-  return { cold: latencies.slice(0, end), warm: latencies.slice(end) }
-}
-const at = (all: number[], share: number) =>
-  Math.round([...all].sort((one, other) => one - other)[Math.floor(share * (all.length - 1))]!)
-const figures = (all: number[]) => `p50 ${at(all, 0.5)}, p99 ${at(all, 0.99)}, max ${at(all, 1)} ms`
 
 test.for(['the client library', 'a Kafka producer'])(
   'records of 10 MB from %s flow at 30 MB/s without an election, and small sends keep a p99 below 250 ms',
@@ -55,21 +40,25 @@ test.for(['the client library', 'a Kafka producer'])(
     const [terms, elections] = [await termsOf(client), electionsIn(cluster)]
 
     const brokers = sender === 'a Kafka producer' ? [brokersOf(cluster)] : []
-    const words = [...flowFlags, flowScript, `${seconds}`, cluster.servers.join(','), ...brokers]
+    const words = [flowScript, `${seconds}`, cluster.servers.join(','), ...brokers]
     const [flow, ofSmall] = await Promise.all([
       runCommand(process.execPath, words, { timeoutMs: patiently.timeout }),
       atRate(200, seconds, sendSmall),
     ])
     expect(flow.exitCode, flow.stderr).toBe(0)
-    const [small, large] = [phasesOf(ofSmall), phasesOf(JSON.parse(flow.stdout))]
+    const ofLarge: number[] = JSON.parse(flow.stdout)
+    const at = (all: number[], share: number) =>
+      Math.round(all[Math.floor(share * (all.length - 1))]!)
+    const figures = (all: number[]) =>
+      `p50 ${at(all, 0.5)}, p99 ${at(all, 0.99)}, max ${at(all, 1)} ms`
     console.log(
-      `small sends: ${figures(small.warm)} (warm-up: ${figures(small.cold)}); large sends: ${figures(large.warm)}; peaks in MiB: ${peaksOf(cluster)}`,
+      `small sends: ${figures(ofSmall)}; large sends: ${figures(ofLarge)}; peaks in MiB: ${peaksOf(cluster)}`,
     )
     expect(elections).toBeGreaterThan(0)
     expect([await termsOf(client), electionsIn(cluster)]).toEqual([terms, elections])
-    expect(at(small.warm, 0.99)).toBeLessThan(250)
+    expect(at(ofSmall, 0.99)).toBeLessThan(250)
     // The rate was kept only if no backlog of sends has built up.
-    expect(at(large.warm, 1)).toBeLessThan(3000)
+    expect(at(ofLarge, 1)).toBeLessThan(3000)
   },
 )
 
