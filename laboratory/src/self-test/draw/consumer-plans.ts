@@ -3,7 +3,7 @@
 import { keyedRandom } from '@quorate/actors'
 import { sizeLevel } from '@quorate/node/limits/level'
 import fc from 'fast-check'
-import type { Plan, Step } from '../../simulator/plan/plan.ts'
+import type { Plan, PlanSettings, Step } from '../../simulator/plan/plan.ts'
 import { tameBackup } from '../../simulator/plan/plan-backup.ts'
 import {
   type PlanConsumerProtocol,
@@ -30,6 +30,21 @@ const groups = fc.noBias(
   }),
 )
 
+/** The longest round trip, including the disk, at which one entry at a time leaves room for the members' commits. */
+const singleEntryTripMaxMs = 50
+
+/**
+ * Allows a second append in flight if followers would otherwise store single entries over a slow disk or link. They then
+ * store fewer than ten entries a second, which is as many as the members of two groups commit. The members go on
+ * committing after the faults, so a follower that had fallen behind could never catch up.
+ */
+function withRoomForCommits(settings: PlanSettings): PlanSettings {
+  const { appendBytesMax, inflightMessagesMax, diskMaxMs, latencyMaxMs } = settings
+  const isOneAtATime = appendBytesMax === 1 && inflightMessagesMax === 1
+  const isSlow = diskMaxMs + 2 * latencyMaxMs > singleEntryTripMaxMs
+  return isOneAtATime && isSlow ? { ...settings, inflightMessagesMax: 2 } : settings
+}
+
 /**
  * Returns a generator of the plans that build on `kafkaPlan`. Odd seeds also have Kafka transactions. The plan's timers
  * are left out, because they take much time and share nothing with these features.
@@ -38,7 +53,8 @@ export function consumerPlans({ timers: _, ...kafkaPlan }: Plan, seed: number): 
   const plans = groups.map((drawn): Plan => {
     // Every group uses the consumer protocol at some time.
     const deploys = Math.max(drawn.deploys, drawn.startsClassic)
-    return { ...kafkaPlan, consumerProtocol: { ...drawn, deploys } }
+    const settings = withRoomForCommits(kafkaPlan.settings)
+    return { ...kafkaPlan, settings, consumerProtocol: { ...drawn, deploys } }
   })
   return (seed % 2 === 1 ? plans.chain(withKafkaTransactions) : plans).chain(withLargeRecords)
 }
