@@ -34,7 +34,7 @@ const groups = fc.noBias(
 const singleEntryTripMaxMs = 50
 
 /**
- * Allows a second append in flight if followers would otherwise store single entries over a slow disk or link. They then
+ * Allows many appends in flight if followers would otherwise store single entries over a slow disk or link. They then
  * store fewer than ten entries a second, which is as many as the members of two groups commit. The members go on
  * committing after the faults, so a follower that had fallen behind could never catch up.
  */
@@ -42,7 +42,7 @@ function withRoomForCommits(settings: PlanSettings): PlanSettings {
   const { appendBytesMax, inflightMessagesMax, diskMaxMs, latencyMaxMs } = settings
   const isOneAtATime = appendBytesMax === 1 && inflightMessagesMax === 1
   const isSlow = diskMaxMs + 2 * latencyMaxMs > singleEntryTripMaxMs
-  return isOneAtATime && isSlow ? { ...settings, inflightMessagesMax: 2 } : settings
+  return isOneAtATime && isSlow ? { ...settings, inflightMessagesMax: 64 } : settings
 }
 
 /**
