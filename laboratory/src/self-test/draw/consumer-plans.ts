@@ -39,10 +39,11 @@ const singleEntryTripMaxMs = 50
  * committing after the faults, so a follower that had fallen behind could never catch up.
  */
 function withRoomForCommits(settings: PlanSettings): PlanSettings {
-  const { appendBytesMax, inflightMessagesMax, diskMaxMs, latencyMaxMs } = settings
-  const isOneAtATime = appendBytesMax === 1 && inflightMessagesMax === 1
+  const { inflightBytesMax, ...others } = settings
+  const { appendBytesMax, inflightMessagesMax, diskMaxMs, latencyMaxMs } = others
+  const isOneAtATime = inflightBytesMax === 1 || (appendBytesMax === 1 && inflightMessagesMax === 1)
   const isSlow = diskMaxMs + 2 * latencyMaxMs > singleEntryTripMaxMs
-  return isOneAtATime && isSlow ? { ...settings, inflightMessagesMax: 64 } : settings
+  return isOneAtATime && isSlow ? { ...others, inflightMessagesMax: 64 } : settings
 }
 
 /**

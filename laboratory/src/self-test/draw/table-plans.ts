@@ -2,6 +2,7 @@
 // timestamp. These choices have a random stream of their own, so the rest of the plan stays as it was drawn.
 import { keyedRandom } from '@quorate/actors'
 import type { Plan } from '../../simulator/plan/plan.ts'
+import { hasSlowDisk } from '../../simulator/plan/plan-menu.ts'
 import { type PlanTables, type TableName, tableNames } from '../../simulator/plan/plan-tables.ts'
 
 /** One seed in this many has small tables. */
@@ -19,6 +20,12 @@ const hasGroups = ({ groups, combined }: Plan): boolean => (groups ?? combined) 
 const hasHeld = ({ held, timers }: Plan): boolean => (held ?? timers) !== undefined
 /** A full table of transactions gives Kafka's producers a fatal error, which the checkers count as a violation. */
 const mayRefuseTransactions = (plan: Plan): boolean => hasHeld(plan) && !plan.kafka?.transactions
+/**
+ * A handler's transaction is retried for as long as a table is full. With room for only a few open transactions and a slow
+ * disk, several of them can block each other through many deadlines in a row, which exceeds the checkers' time limits.
+ */
+const hasSlowHandlers = ({ held, settings }: Plan): boolean =>
+  (held?.outputEvery ?? 0) > 0 && hasSlowDisk(settings)
 
 const smallTables: Readonly<Record<TableName, SmallTable>> = {
   partlySettledPagesMax: { sizes: [1], isUsed: hasGroups },
@@ -33,7 +40,10 @@ const smallTables: Readonly<Record<TableName, SmallTable>> = {
     sizes: [1_000, 3_000],
     isUsed: (plan) => mayRefuseTransactions(plan) && !hasGroups(plan) && !plan.large,
   },
-  openTransactionsMax: { sizes: [1, 3], isUsed: mayRefuseTransactions },
+  openTransactionsMax: {
+    sizes: [1, 3],
+    isUsed: (plan) => mayRefuseTransactions(plan) && !hasSlowHandlers(plan),
+  },
   recentTransactionsMax: { sizes: [10, 30], isUsed: mayRefuseTransactions },
   kafkaDeadlineMsMax: { sizes: [5, 200], isUsed: ({ kafka }) => kafka?.transactions !== undefined },
   compactionMapBytes: { sizes: [1], isUsed: ({ compaction }) => compaction !== undefined },

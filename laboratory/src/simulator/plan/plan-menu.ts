@@ -51,6 +51,11 @@ export const disks: readonly Pick<PlanSettings, 'diskMinMs' | 'diskMaxMs'>[] = [
   { diskMinMs: 20, diskMaxMs: 80 },
 ]
 
+/** Whether a plan has the slowest of these disks, on which an fsync takes 50 ms on average. */
+export function hasSlowDisk({ diskMaxMs }: PlanSettings): boolean {
+  return diskMaxMs > 30
+}
+
 export const appends: readonly Pick<PlanSettings, 'appendBytesMax' | 'inflightMessagesMax'>[] = [
   { appendBytesMax: 512 * 1024, inflightMessagesMax: 64 },
   { appendBytesMax: 1, inflightMessagesMax: 64 },
