@@ -10,6 +10,7 @@ import {
   tameConsumerProtocol,
 } from '../../simulator/plan/plan-consumer-protocol.ts'
 import { type PlanKafka, tameKafka } from '../../simulator/plan/plan-kafka.ts'
+import { appends } from '../../simulator/plan/plan-menu.ts'
 import { calm } from './backup-plans.ts'
 import { at } from './group-plans.ts'
 import { inTurn } from './kafka-plans.ts'
@@ -34,16 +35,14 @@ const groups = fc.noBias(
 const singleEntryTripMaxMs = 50
 
 /**
- * Allows many appends in flight if followers would otherwise store single entries over a slow disk or link. They then
- * store fewer than ten entries a second, which is as many as the members of two groups commit. The members go on
- * committing after the faults, so a follower that had fallen behind could never catch up.
+ * Gives a plan with a slow disk or link the usual limits for appends. A leader that reads or sends one entry at a time
+ * there replicates about ten entries a second, which is as many as the members of two groups commit. The members go on
+ * committing after the faults, so a follower that had fallen behind, or a new replica, could never catch up.
  */
 function withRoomForCommits(settings: PlanSettings): PlanSettings {
-  const { inflightBytesMax, ...others } = settings
-  const { appendBytesMax, inflightMessagesMax, diskMaxMs, latencyMaxMs } = others
-  const isOneAtATime = inflightBytesMax === 1 || (appendBytesMax === 1 && inflightMessagesMax === 1)
-  const isSlow = diskMaxMs + 2 * latencyMaxMs > singleEntryTripMaxMs
-  return isOneAtATime && isSlow ? { ...others, inflightMessagesMax: 64 } : settings
+  const { inflightBytesMax: _, ...others } = settings
+  const isSlow = settings.diskMaxMs + 2 * settings.latencyMaxMs > singleEntryTripMaxMs
+  return isSlow ? { ...others, ...appends[0] } : settings
 }
 
 /**

@@ -50,9 +50,14 @@ class ZoneChecks implements FeatureHooks {
 
   /** Schedules the writes that test each outage. */
   start(): void {
-    const { simulation, plan, alarms } = this.#cluster
+    const { simulation, plan, alarms, nodes } = this.#cluster
     for (const { atMs, forMs, target } of outagesToSurvive(plan)) {
       const endMs = simulation.nowMs + atMs + forMs
+      // A graceful shutdown can last longer than its step, and the outage is then not the only fault.
+      let isOnlyFault = true
+      simulation.at(endMs - failoverMs, eventClass.fault, () => {
+        isOnlyFault = !nodes.some(({ stopping }) => stopping)
+      })
       simulation.at(endMs - probeMs, eventClass.fault, () => {
         const from = this.#workload.sends.length
         this.#workload.sendLast()
@@ -62,7 +67,7 @@ class ZoneChecks implements FeatureHooks {
           const excused = this.#cluster.leaderlessAfterTornWrite()
           const failed = stopped.filter((at) => !excused.includes(this.#cluster.keyOf(at) ?? ''))
           if (stopped.length === 0) this.#survived += 1
-          if (failed.length > 0)
+          if (failed.length > 0 && isOnlyFault)
             alarms.push(`no write succeeds while ${target} is lost, in partitions: ${failed}`)
         })
       })
