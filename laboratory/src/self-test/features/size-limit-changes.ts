@@ -1,5 +1,6 @@
 // Lowers the option `maxMessageBytes` of the topic with large records during the faults, and raises it again. One large
 // record races with each lowering, and another one meets the lowered limit.
+import { limits } from '@quorate/node/limits/limits'
 import { maxKafkaBatchBytes, maxLargeBatchBytes } from '@quorate/protocol/private'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { largeTopic, mebibyte } from '../../simulator/plan/plan-large.ts'
@@ -7,7 +8,7 @@ import type { SimulatedClient } from '../clients/simulated-client.ts'
 
 /** These are a limit that only small batches meet, the default, and one that some large records still meet. */
 const loweredLimits = [2_000, maxKafkaBatchBytes, maxKafkaBatchBytes, 1.25 * mebibyte]
-const callOptions = { deadlineMs: 5_000, repeatable: true }
+const callOptions = { deadlineMs: 2_000, repeatable: false }
 const askAgainMs = 500
 const raceMsMax = 200
 
@@ -27,6 +28,8 @@ export class SizeLimitChanges {
   readonly #client: SimulatedClient
   readonly #listener: LimitListener
   #isStopped = false
+  /** The simulated time until which a node may still propose a request that has ended with an error. */
+  #lateUntilMs = 0
 
   constructor(cluster: SimulatedCluster, client: SimulatedClient, listener: LimitListener) {
     this.#cluster = cluster
@@ -57,7 +60,13 @@ export class SizeLimitChanges {
   #lowerAndRaise(loweredMs: number, done: () => void): void {
     const raise = (): void => {
       this.isLowered = false
+      const lateMs = this.#lateUntilMs - this.#cluster.simulation.nowMs
       this.#alter(maxLargeBatchBytes, () => {
+        // A lowering whose outcome was unknown can still undo this change, so repeat it when that is no longer possible.
+        if (lateMs > 0) {
+          this.#client.host.setTimer(raise, lateMs)
+          return
+        }
         this.isChanging = false
         this.#listener.changed('raised')
         done()
@@ -79,8 +88,13 @@ export class SizeLimitChanges {
       { maxMessageBytes },
       callOptions,
       (_reply, error) => {
-        if (error === undefined) done()
-        else this.#client.host.setTimer(() => this.#alter(maxMessageBytes, done), askAgainMs)
+        if (error === undefined) {
+          done()
+          return
+        }
+        if (maxMessageBytes < maxLargeBatchBytes && error.outcome !== 'not-applied')
+          this.#lateUntilMs = this.#cluster.simulation.nowMs + limits.adminTimeoutMs
+        this.#client.host.setTimer(() => this.#alter(maxMessageBytes, done), askAgainMs)
       },
     )
   }
