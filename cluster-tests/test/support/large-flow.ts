@@ -23,7 +23,10 @@ export function kafkaSender(brokers: string, value: Buffer, partitions: number) 
   }
 }
 
-/** Starts a task at fixed intervals, however long the earlier ones take. Returns the sorted times from due to done. */
+/**
+ * Starts a task at a fixed rate, without waiting for earlier runs. Returns the latencies in ascending order. Each is
+ * measured from the time at which its run was scheduled to start.
+ */
 export async function atRate(
   perSecond: number,
   seconds: number,

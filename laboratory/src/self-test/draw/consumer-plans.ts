@@ -31,17 +31,17 @@ const groups = fc.noBias(
   }),
 )
 
-/** The longest round trip, including the disk, at which one entry at a time leaves room for the members' commits. */
-const singleEntryTripMaxMs = 50
+/** A fault plan counts as slow if one network round trip and one disk write can together take longer than this. */
+const slowReplicationMs = 50
 
 /**
- * Gives a plan with a slow disk or link the usual limits for appends. A leader that reads or sends one entry at a time
- * there replicates about ten entries a second, which is as many as the members of two groups commit. The members go on
- * committing after the faults, so a follower that had fallen behind, or a new replica, could never catch up.
+ * Lets the leaders of a slow fault plan replicate many log entries at once. One entry at a time would give about ten
+ * entries a second, and the consumers of two Kafka groups commit their offsets about that often. They keep committing
+ * after the faults, so a lagging follower or a new replica could never catch up.
  */
-function withRoomForCommits(settings: PlanSettings): PlanSettings {
+function withBatchedAppendsIfSlow(settings: PlanSettings): PlanSettings {
   const { inflightBytesMax: _, ...others } = settings
-  const isSlow = settings.diskMaxMs + 2 * settings.latencyMaxMs > singleEntryTripMaxMs
+  const isSlow = settings.diskMaxMs + 2 * settings.latencyMaxMs > slowReplicationMs
   return isSlow ? { ...others, ...appends[0] } : settings
 }
 
@@ -53,7 +53,7 @@ export function consumerPlans({ timers: _, ...kafkaPlan }: Plan, seed: number): 
   const plans = groups.map((drawn): Plan => {
     // Every group uses the consumer protocol at some time.
     const deploys = Math.max(drawn.deploys, drawn.startsClassic)
-    const settings = withRoomForCommits(kafkaPlan.settings)
+    const settings = withBatchedAppendsIfSlow(kafkaPlan.settings)
     return { ...kafkaPlan, settings, consumerProtocol: { ...drawn, deploys } }
   })
   return (seed % 2 === 1 ? plans.chain(withKafkaTransactions) : plans).chain(withLargeRecords)

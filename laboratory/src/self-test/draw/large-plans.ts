@@ -25,12 +25,12 @@ const sections = fc.noBias(
  * the size of a WAL file blocks the WAL until a file has been prepared for it, which takes seconds on such a disk. A few
  * of these waits would exceed the checkers' time limits. Plans with faster disks keep their small files, and test that path.
  */
-function withRoomForEntries(settings: PlanSettings): PlanSettings {
+function withLargeWalFilesIfSlow(settings: PlanSettings): PlanSettings {
   return hasSlowDisk(settings) ? { ...settings, walFileBytes: 32 * mebibyte } : settings
 }
 
 /** Returns a generator of plans that add the topic to `base`, which must have Kafka clients. */
 export function withLargeRecords(base: Plan): fc.Arbitrary<Plan> {
-  const settings = withRoomForEntries(base.settings)
+  const settings = withLargeWalFilesIfSlow(base.settings)
   return sections.map((large) => ({ ...base, settings, large: { ...large } }))
 }

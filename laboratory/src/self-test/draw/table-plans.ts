@@ -21,10 +21,11 @@ const hasHeld = ({ held, timers }: Plan): boolean => (held ?? timers) !== undefi
 /** A full table of transactions gives Kafka's producers a fatal error, which the checkers count as a violation. */
 const mayRefuseTransactions = (plan: Plan): boolean => hasHeld(plan) && !plan.kafka?.transactions
 /**
+ * Returns true if handlers send records in transactions and the disk is slow. Such a plan keeps `openTransactionsMax`.
  * A handler's transaction is retried for as long as a table is full. With room for only a few open transactions and a slow
  * disk, several of them can block each other through many deadlines in a row, which exceeds the checkers' time limits.
  */
-const hasSlowHandlers = ({ held, settings }: Plan): boolean =>
+const handlersSendOnSlowDisk = ({ held, settings }: Plan): boolean =>
   (held?.outputEvery ?? 0) > 0 && hasSlowDisk(settings)
 
 const smallTables: Readonly<Record<TableName, SmallTable>> = {
@@ -42,7 +43,7 @@ const smallTables: Readonly<Record<TableName, SmallTable>> = {
   },
   openTransactionsMax: {
     sizes: [1, 3],
-    isUsed: (plan) => mayRefuseTransactions(plan) && !hasSlowHandlers(plan),
+    isUsed: (plan) => mayRefuseTransactions(plan) && !handlersSendOnSlowDisk(plan),
   },
   recentTransactionsMax: { sizes: [10, 30], isUsed: mayRefuseTransactions },
   kafkaDeadlineMsMax: { sizes: [5, 200], isUsed: ({ kafka }) => kafka?.transactions !== undefined },

@@ -28,7 +28,7 @@ export class SizeLimitChanges {
   readonly #client: SimulatedClient
   readonly #listener: LimitListener
   #isStopped = false
-  /** The simulated time until which a node may still propose a request that has ended with an error. */
+  /** The simulated time until which a request to lower the limit can still take effect after it has timed out. */
   #lateUntilMs = 0
 
   constructor(cluster: SimulatedCluster, client: SimulatedClient, listener: LimitListener) {
@@ -62,7 +62,7 @@ export class SizeLimitChanges {
       this.isLowered = false
       const lateMs = this.#lateUntilMs - this.#cluster.simulation.nowMs
       this.#alter(maxLargeBatchBytes, () => {
-        // A lowering whose outcome was unknown can still undo this change, so repeat it when that is no longer possible.
+        // A timed-out request to lower the limit can still take effect, so raise the limit again after `#lateUntilMs`.
         if (lateMs > 0) {
           this.#client.host.setTimer(raise, lateMs)
           return

@@ -53,7 +53,8 @@ class ZoneChecks implements FeatureHooks {
     const { simulation, plan, alarms, nodes } = this.#cluster
     for (const { atMs, forMs, target } of outagesToSurvive(plan)) {
       const endMs = simulation.nowMs + atMs + forMs
-      // A graceful shutdown can last longer than its step, and the outage is then not the only fault.
+      // Writes must succeed only if the zone outage is the only fault. A node that is still shutting down is a second
+      // fault, even if the fault plan's `stop` step has ended.
       let isOnlyFault = true
       simulation.at(endMs - failoverMs, eventClass.fault, () => {
         isOnlyFault = !nodes.some(({ stopping }) => stopping)

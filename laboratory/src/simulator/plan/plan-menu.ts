@@ -51,7 +51,7 @@ export const disks: readonly Pick<PlanSettings, 'diskMinMs' | 'diskMaxMs'>[] = [
   { diskMinMs: 20, diskMaxMs: 80 },
 ]
 
-/** Whether a plan has the slowest of these disks, on which an fsync takes 50 ms on average. */
+/** Returns true if a fault plan uses the slowest entry of `disks`, on which an fsync takes 50 ms on average. */
 export function hasSlowDisk({ diskMaxMs }: PlanSettings): boolean {
   return diskMaxMs > 30
 }
