@@ -1,0 +1,39 @@
+// What a bucket offers besides the `Disk` as which it is presented. The backup code works on any disk, and asks for
+// this only where a bucket needs other treatment than a directory: it has no lock, and each read has a high latency.
+import type { Disk } from '@quorate/node/storage/disk/disk'
+
+export interface StoredObject {
+  /** The name within the listed folder. */
+  readonly name: string
+  readonly sizeBytes: number
+  /** The time of the upload, by the store's clock. */
+  readonly storedAtMs: number
+}
+
+export interface ObjectListing {
+  /** The time at which the listing began, by the store's clock. */
+  readonly nowMs: number
+  /** The objects, sorted by name. */
+  readonly objects: readonly StoredObject[]
+}
+
+export interface PlannedRead {
+  readonly path: string
+  /** If it is given, only this many bytes at the end of the file will be read. Otherwise the whole file will. */
+  readonly tailBytes?: number
+}
+
+export interface BucketAccess {
+  /** Lists the objects that lie directly in a folder. It always asks the store. */
+  listObjects(folder: string): ObjectListing
+  /**
+   * Announces the next reads in their order, so that they can be downloaded concurrently. It replaces the earlier
+   * announcement. The caller may skip reads and make others, which affects only the speed.
+   */
+  readAhead(reads: readonly PlannedRead[]): void
+}
+
+/** Returns undefined if the disk is a file system. */
+export function bucketOf(disk: Disk): BucketAccess | undefined {
+  return (disk as Disk & { readonly bucket?: BucketAccess }).bucket
+}
