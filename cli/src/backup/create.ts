@@ -9,16 +9,15 @@ import type { BackupResult, OnlineBackupOptions } from '@quorate/backup/online/o
 import { reportIn } from '@quorate/backup/replay/report'
 import type { SalvageResult } from '@quorate/backup/salvage/salvage'
 import { limits } from '@quorate/node/limits/limits'
-import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { counted, durationText, roughSizeText } from '@quorate/node/text/units'
 import { backupTimeLevel, callOperation, requesterOf } from '@quorate/protocol/private'
 import { durationMs, optionalWholeNumber } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
-import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
+import { type ClientOptions, withClient } from '../common/connection.ts'
 import { InterruptedError, UsageError } from '../common/errors.ts'
 import { printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
-import { targetFolderOf } from './folder.ts'
+import { type BackupTarget, withBackupTarget } from './folder.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
 import { type ProgressBar, progressBar } from './progress.ts'
 import { bytesPerSecondOf } from './rate.ts'
@@ -31,10 +30,7 @@ interface CreateOptions extends ClientOptions {
   readonly partial?: true
 }
 
-type Settings = Pick<
-  OnlineBackupOptions,
-  'folder' | 'keep' | 'partial' | 'bytesPerSecond' | 'pauseMs'
->
+type Settings = Pick<OnlineBackupOptions, 'keep' | 'partial' | 'bytesPerSecond' | 'pauseMs'>
 
 /** A wait shorter than this is usually an election, and is not mentioned. */
 const quietMs = 3000
@@ -78,16 +74,17 @@ async function runCreate(
 ): Promise<void> {
   if (options.data !== undefined) return runSalvage(folder, options.data, options, command)
   const settings = {
-    folder: targetFolderOf(folder),
     keep: optionalWholeNumber('--keep', options.keep, 1),
     bytesPerSecond: bytesPerSecondOf(options.rate),
     pauseMs: pauseMsOf(options.maxPause),
     partial: options.partial,
   }
-  const signal = interruption()
-  const result = await backUpOnline(settings, options, signal).catch((error: unknown) => {
-    if (!signal.aborted) throw error
-    throw new InterruptedError('no backup was added, and the next run reuses what was copied')
+  const result = await withBackupTarget(folder, (to) => {
+    const signal = to.interruption()
+    return backUpOnline(to, settings, options, signal).catch((error: unknown) => {
+      if (!signal.aborted) throw error
+      throw new InterruptedError('no backup was added, and the next run reuses what was copied')
+    })
   })
   const { backup, readBytes, reusedBytes, shortLogs, pruned, damage } = result
   const summary = summaryOf(backup.manifest)
@@ -142,9 +139,9 @@ async function runSalvage(
     )
   }
   const keep = optionalWholeNumber('--keep', options.keep, 1)
-  const settings = { folder: targetFolderOf(folder), keep, partial: options.partial }
+  const settings = { keep, partial: options.partial }
   const { backUpStoppedNode } = await import('./salvage.ts')
-  const result = await backUpStoppedNode(data, settings)
+  const result = await withBackupTarget(folder, (to) => backUpStoppedNode(data, to, settings))
   const { backup, report, pruned, damage } = result
   const summary = summaryOf(backup.manifest)
   const lines = [createdLine(summary), ...prunedLines(pruned), '', ...reportLines(report)]
@@ -191,6 +188,7 @@ function createdLine({ id, kind, partitions, sizeBytes }: BackupSummary): string
 }
 
 function backUpOnline(
+  to: BackupTarget,
   settings: Settings,
   options: ClientOptions,
   signal: AbortSignal,
@@ -199,10 +197,9 @@ function backUpOnline(
   return withClient(
     options,
     async ({ admin }) => {
-      const { lockBackupFolder } = await import('@quorate/backup/files/lock.io')
-      const lock = await lockBackupFolder(settings.folder)
+      const lock = await to.lock()
       try {
-        const result = await copyCluster(settings, admin, lock, signal)
+        const result = await copyCluster(to, settings, admin, lock, signal)
         await reportDone(admin, result.backup.manifest, signal)
         return result
       } finally {
@@ -229,6 +226,7 @@ async function reportDone(
 }
 
 async function copyCluster(
+  { disk, folder }: BackupTarget,
   settings: Settings,
   admin: object,
   lock: BackupLock,
@@ -240,7 +238,8 @@ async function copyCluster(
   const notes = waitingNotes(bar)
   const options: OnlineBackupOptions = {
     ...settings,
-    disk: createNodeDisk(),
+    disk,
+    folder,
     lock,
     host: {
       monotonicMs: () => performance.now(),

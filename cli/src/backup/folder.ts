@@ -1,11 +1,42 @@
-// Checks the argument that names a backup directory.
+// Opens the backup directory that a command's argument names. All backup commands get their `Disk` here.
 import { existsSync, realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import type { BackupFolder } from '@quorate/backup/files/layout'
+import type { BackupLock } from '@quorate/backup/files/lock.io'
+import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { identityPaths } from '@quorate/node/storage/folder/identity'
+import { interruption } from '../common/connection.ts'
 import { UsageError } from '../common/errors.ts'
 
+/** A backup directory that a command may write to. */
+export interface BackupTarget extends BackupFolder {
+  /** Creates the directory if needed, and locks it. The caller releases the lock. */
+  lock(): Promise<BackupLock>
+  /** Returns the signal with which a single backup stops at Ctrl-C. */
+  interruption(): AbortSignal
+}
+
+/** Opens a backup directory for reading, runs `use`, and closes the directory. */
+export async function withBackupFolder<Result>(
+  given: string,
+  use: (from: BackupFolder) => Result | Promise<Result>,
+): Promise<Result> {
+  return use({ disk: createNodeDisk(), folder: backupFolderOf(given) })
+}
+
+/** Like `withBackupFolder`, for a command that writes. Nothing is created until `use` takes the lock. */
+export async function withBackupTarget<Result>(
+  given: string,
+  use: (to: BackupTarget) => Result | Promise<Result>,
+): Promise<Result> {
+  const folder = targetFolderOf(given)
+  const lock = async (): Promise<BackupLock> =>
+    (await import('@quorate/backup/files/lock.io')).lockBackupFolder(folder)
+  return use({ disk: createNodeDisk(), folder, lock, interruption })
+}
+
 /** Returns the absolute path. It refuses a URL, which would otherwise create a local directory such as `s3:`. */
-export function backupFolderOf(given: string): string {
+function backupFolderOf(given: string): string {
   if (/^[a-z][a-z0-9+.-]*:\/\//i.test(given)) {
     throw new UsageError(
       'the backup directory must be a local path, not a URL; copy it to or from remote storage with a tool such as rclone',
@@ -15,7 +46,7 @@ export function backupFolderOf(given: string): string {
 }
 
 /** Like `backupFolderOf`, for a directory that will be written. It also refuses one in a node's data directory. */
-export function targetFolderOf(given: string): string {
+function targetFolderOf(given: string): string {
   const folder = backupFolderOf(given)
   const existing = pathAndParents(folder).find((path) => existsSync(path)) ?? folder
   const data = pathAndParents(realpathSync(existing)).find(isDataFolder)

@@ -7,14 +7,13 @@ import {
   chooseBackup,
   readBackup,
 } from '@quorate/backup/files/reader'
-import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { roughSizeText } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
 import { kafkaTopicName } from '@quorate/protocol/private'
 import type { CliCommand } from '../common/command.ts'
 import { type OutputFormat, printList } from '../common/output.ts'
 import { printable } from '../common/text.ts'
-import { backupFolderOf } from './folder.ts'
+import { withBackupFolder } from './folder.ts'
 
 /** A backup as the commands print it. */
 export interface BackupSummary {
@@ -30,6 +29,10 @@ export interface BackupSummary {
   readonly sizeBytes: number
 }
 
+interface ListOptions {
+  readonly output: OutputFormat
+}
+
 interface Unreadable {
   readonly id: string
   readonly kind: 'unreadable'
@@ -42,23 +45,26 @@ export function defineList(backup: CliCommand): void {
     .description('list the backups in a directory, oldest first; exits with 1 if one is unreadable')
     .outputOption()
     .example('quorate backup ls /backups/prod')
-    .action((folder: string, options: { readonly output: OutputFormat }) => {
-      const from = { disk: createNodeDisk(), folder: backupFolderOf(folder) }
-      // This fails if there is no backup, so that a mistyped path does not look like an empty list.
-      chooseBackup(from)
-      const backups = backupIds(from).map((id) => describe(from, id))
-      printList(options.output, backups, (each) => {
-        const known = each.kind === 'unreadable' ? undefined : each
-        const { time, topics, partitions } = known ?? {}
-        const size = known && roughSizeText(known.sizeBytes)
-        return { id: each.id, time, kind: each.kind, topics, partitions, size }
-      })
-      for (const each of backups) {
-        if (each.kind !== 'unreadable') continue
-        process.stderr.write(`${each.error.code}: ${printable(each.error.message)}\n`)
-        process.exitCode = 1
-      }
-    })
+    .action((folder: string, options: ListOptions) =>
+      withBackupFolder(folder, (from) => list(from, options)),
+    )
+}
+
+function list(from: BackupFolder, options: ListOptions): void {
+  // This fails if there is no backup, so that a mistyped path does not look like an empty list.
+  chooseBackup(from)
+  const backups = backupIds(from).map((id) => describe(from, id))
+  printList(options.output, backups, (each) => {
+    const known = each.kind === 'unreadable' ? undefined : each
+    const { time, topics, partitions } = known ?? {}
+    const size = known && roughSizeText(known.sizeBytes)
+    return { id: each.id, time, kind: each.kind, topics, partitions, size }
+  })
+  for (const each of backups) {
+    if (each.kind !== 'unreadable') continue
+    process.stderr.write(`${each.error.code}: ${printable(each.error.message)}\n`)
+    process.exitCode = 1
+  }
 }
 
 export function summaryOf(manifest: BackupManifest): BackupSummary {

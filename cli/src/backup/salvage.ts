@@ -1,7 +1,6 @@
 // `quorate backup create --data` makes a backup from the data directory of a stopped node. This file holds the locks of
 // both directories, and create.ts loads it only for that flag.
 import { resolve } from 'node:path'
-import { lockBackupFolder } from '@quorate/backup/files/lock.io'
 import {
   IncompleteSalvageError,
   type SalvageOptions,
@@ -14,12 +13,17 @@ import { readIdentitySync } from '@quorate/node/storage/folder/identity'
 import { lockDataFolder } from '@quorate/node/storage/folder/lock.io'
 import { QuorateError } from '@quorate/protocol'
 import { GuidedError } from '../common/errors.ts'
+import type { BackupTarget } from './folder.ts'
 import { progressBar } from './progress.ts'
 
-type Settings = Pick<SalvageOptions, 'folder' | 'keep' | 'partial'>
+type Settings = Pick<SalvageOptions, 'keep' | 'partial'>
 
 /** Adds a salvaged backup of the node whose data directory is `given`. */
-export async function backUpStoppedNode(given: string, settings: Settings): Promise<SalvageResult> {
+export async function backUpStoppedNode(
+  given: string,
+  to: BackupTarget,
+  settings: Settings,
+): Promise<SalvageResult> {
   const data = { disk: createNodeDisk(), folder: resolve(given) }
   const bar = progressBar()
   const locks: { release(): void }[] = []
@@ -28,10 +32,10 @@ export async function backUpStoppedNode(given: string, settings: Settings): Prom
     locks.push(await lockDataFolder(data.folder, { isPidOptional: true }))
     // Check the data directory first, so that a wrong path leaves no empty backup directory behind.
     readIdentitySync(data.disk, data.folder)
-    const lock = await lockBackupFolder(settings.folder)
+    const lock = await to.lock()
     locks.push(lock)
     const progress = (done: number, total: number): void => bar.show('copying', done, total)
-    return salvageNode({ ...settings, disk: data.disk, data, lock, progress })
+    return salvageNode({ ...settings, disk: to.disk, folder: to.folder, data, lock, progress })
   } catch (error) {
     throw guided(quorateErrorOf(error))
   } finally {

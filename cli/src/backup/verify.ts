@@ -1,17 +1,16 @@
 // `quorate backup verify` checks that backups can be restored. It needs no cluster and changes nothing. The checks are
 // in backup/src/replay/verify.ts, which is loaded only when the command runs.
 
-import { backupIds, chooseBackup } from '@quorate/backup/files/reader'
+import { type BackupFolder, backupIds, chooseBackup } from '@quorate/backup/files/reader'
 import { reportIn, type SalvageReport } from '@quorate/backup/replay/report'
 import type { BackupProblem } from '@quorate/backup/replay/verify'
-import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { counted, roughSizeText } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
 import type { CliCommand } from '../common/command.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
 import { failWithoutReader, type OutputFormat, printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
-import { backupFolderOf } from './folder.ts'
+import { withBackupFolder } from './folder.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
 import { progressBar } from './progress.ts'
 import { reportLines } from './report-text.ts'
@@ -47,7 +46,10 @@ export function defineVerify(backup: CliCommand): void {
 async function runVerify(folder: string, options: VerifyOptions): Promise<void> {
   if (options.all && options.backupId !== undefined)
     throw new UsageError('--all and --backup-id both choose the backups to check; give only one')
-  const from = { disk: createNodeDisk(), folder: backupFolderOf(folder) }
+  await withBackupFolder(folder, (from) => verify(from, options))
+}
+
+async function verify(from: BackupFolder, options: VerifyOptions): Promise<void> {
   const chosen = chooseBackup(from, options.backupId)
   const { verifyBackup, verifyCatalog } = await import('@quorate/backup/replay/verify')
   failWithoutReader()

@@ -1,7 +1,6 @@
 // The parts of `quorate server format` that restore a backup: they choose the backup for a new cluster plan, tell the
 // operator what the restore means, and copy a node's replicas. server.ts loads this file only for `--backup`.
-import { resolve } from 'node:path'
-import { openBackup } from '@quorate/backup/files/reader'
+import { type BackupFolder, openBackup } from '@quorate/backup/files/reader'
 import { reportIn } from '@quorate/backup/replay/report'
 import { restoreNode } from '@quorate/backup/restore/restore-node'
 import { planRestore, type RestoreSummary } from '@quorate/backup/restore/restore-plan'
@@ -9,6 +8,7 @@ import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import type { ClusterPlan } from '@quorate/node/storage/folder/plan'
 import { counted, roughDurationText } from '@quorate/node/text/units'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
+import { withBackupFolder } from '../backup/folder.ts'
 import { progressBar } from '../backup/progress.ts'
 import { reportLines } from '../backup/report-text.ts'
 import { confirmByName } from '../common/confirm.ts'
@@ -29,20 +29,24 @@ export interface PlannedRestore {
 }
 
 /** Makes a new cluster plan restore the chosen backup. For a salvaged one, it shows the report and asks first. */
-export async function withBackup(
+export function withBackup(fresh: ClusterPlan, choice: BackupChoice): Promise<PlannedRestore> {
+  return withBackupFolder(choice.backup, (from) => planFrom(from, fresh, choice))
+}
+
+async function planFrom(
+  from: BackupFolder,
   fresh: ClusterPlan,
-  { backup, backupId, yes = false }: BackupChoice,
+  { backupId, yes = false }: BackupChoice,
 ): Promise<PlannedRestore> {
   const request = {
-    backupFolder: resolve(backup),
+    backupFolder: from.folder,
     backupId,
     nowMs: Date.now(),
     allowsDisagreement: yes,
   }
-  const disk = createNodeDisk()
-  const { plan, summary } = planRestore(disk, fresh, request)
+  const { plan, summary } = planRestore(from.disk, fresh, request)
   if (summary.isSalvaged && !yes) {
-    const { manifest } = openBackup({ disk, folder: request.backupFolder }, summary.backupId)
+    const { manifest } = openBackup(from, summary.backupId)
     const report = reportIn(manifest)
     if (report !== undefined)
       process.stderr.write(`${reportLines(report).map(printable).join('\n')}\n\n`)
@@ -124,18 +128,20 @@ function warnOfOldPlan({ restore }: ClusterPlan): void {
 }
 
 /** Formats a founding node's data directory from the backup that the plan names. */
-export function formatFromBackup(
+export async function formatFromBackup(
   plan: ClusterPlan,
   node: string,
   data: string,
   backup: string,
-): void {
+): Promise<void> {
   warnOfOldPlan(plan)
   const bar = progressBar()
   const progress = (doneBytes: number, totalBytes: number): void =>
     bar.show('restoring', doneBytes, totalBytes)
   try {
-    restoreNode(createNodeDisk(), plan, node, data, { folder: resolve(backup), progress })
+    await withBackupFolder(backup, (from) =>
+      restoreNode(createNodeDisk(), plan, node, data, { ...from, progress }),
+    )
   } catch (error) {
     if (!(error instanceof QuorateError) || !unusableBackup.has(error.code)) throw error
     const next = `copy backup ${plan.restore?.backupId} to this machine again; to restore another backup, write a new plan and format every node from it`

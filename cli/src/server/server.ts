@@ -248,7 +248,7 @@ async function formatFrom(
       note = await askPeers(plan, node, file)
     mkdirSync(dirname(data), { recursive: true })
     if (backup === undefined) formatNode(createNodeDisk(), plan, node, data)
-    else (await import('./restore.ts')).formatFromBackup(plan, node, data, backup)
+    else await (await import('./restore.ts')).formatFromBackup(plan, node, data, backup)
   } catch (error) {
     throw folderError(error, `--data ${data}`)
   }
