@@ -2,12 +2,13 @@
 // valid.
 
 import type { CallResult } from '@quorate/node/api/request'
+import { limits } from '@quorate/node/limits/limits'
 import type { Task } from '@quorate/node/scheduling/task'
 import type { PublicPlan } from '@quorate/node/storage/folder/plan'
 import type { ShardId } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
 import type { BackupCutReply } from '@quorate/protocol/private'
-import { type BackupRun, retryMs } from './run.ts'
+import type { BackupRun } from './run.ts'
 
 export interface CutLog {
   readonly shard: ShardId
@@ -37,9 +38,12 @@ export interface CutOptions {
   readonly partial?: boolean | undefined
   /** The longest time for which a node may pause. The default is `limits.backupPauseMs`. */
   readonly pauseMs?: number | undefined
+  /** The time between a failed attempt and the next one. The default is ten times the longest pause. */
+  readonly retryMs?: number | undefined
 }
 
-export function* takeCut(run: BackupRun, { partial, pauseMs }: CutOptions): Task<BackupCut> {
+export function* takeCut(run: BackupRun, options: CutOptions): Task<BackupCut> {
+  const { partial, pauseMs, retryMs = retryPauses * (pauseMs ?? limits.backupPauseMs) } = options
   function* attempt(waitedMs: number): Task<CallResult<BackupCutReply>> {
     const body = {
       ...(partial && waitedMs >= electionMs && { partial }),
@@ -54,8 +58,7 @@ export function* takeCut(run: BackupRun, { partial, pauseMs }: CutOptions): Task
     }
     return outcome
   }
-  const delayMs = pauseMs === undefined ? retryMs : pauseMs * retryPauses
-  return cutOf(yield* run.retry('no cut was possible', attempt, delayMs))
+  return cutOf(yield* run.retry('no cut was possible', attempt, retryMs))
 }
 
 function cutOf({ timeMs, level, plan, topics }: BackupCutReply): BackupCut {

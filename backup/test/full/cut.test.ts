@@ -111,6 +111,15 @@ test('attempts with a longer pause are further apart', () => {
   expect(backup.finish().backup.manifest.kind).toBe('consistent')
 })
 
+test('`retryMs` sets the time between attempts', () => {
+  begin('sooner')
+  delayAll(75)
+  const failedAtMs: number[] = []
+  startBackup(cluster, { retryMs: 5000, waiting: () => failedAtMs.push(cluster.simulation.nowMs) })
+  cluster.until('two attempts have failed', () => failedAtMs.length === 2)
+  expect(Math.floor(((failedAtMs[1] ?? 0) - (failedAtMs[0] ?? 0)) / 1000)).toBe(5)
+})
+
 test('a leader that no quorum confirms gives no cut', () => {
   cluster = TestCluster.ready('unconfirmed', 3)
   client = cluster.client('n1')
