@@ -11,6 +11,7 @@ import {
 import { metadataShard } from '@quorate/node/storage/log/log-entry'
 import { chunksOf, joinChunks } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
+import { readCatalog } from '../src/files/catalog.ts'
 import { readEntries, readState } from '../src/files/data-file.ts'
 import { dataPath, manifestPath } from '../src/files/layout.ts'
 import { encodeManifest, filesOf } from '../src/files/manifest.ts'
@@ -286,6 +287,49 @@ describe('what is refused', () => {
       expect(failureOf(run)).toMatch(/^QUORATE_BACKUP_IN_USE/)
       expect(backupIds(to)).toHaveLength(2)
     }
+  })
+})
+
+describe('the mark of a journal', () => {
+  const versionOf = ({ disk }: ReturnType<typeof on>, path = `${folder}/catalog`): unknown =>
+    (decodeCheckedText(readFileSync(disk, path)!) as { formatVersion: number }).formatVersion
+
+  test('only the catalog gets format version 2, and later runs keep it', () => {
+    const to = on(newDisk())
+    const source = new SourceCluster().add(2)
+    const { id } = source.backUp(to).manifest
+    expect(versionOf(to)).toBe(1)
+    writerOf(to, { hasJournal: true }).close()
+    expect(readCatalog(to)).toEqual({ clusterId: plan.clusterId, backups: [id], hasJournal: true })
+    const { manifest } = source.backUp(to, { keep: 1 })
+    expect([versionOf(to), versionOf(to, manifestPath(to, manifest.id))]).toEqual([2, 1])
+  })
+
+  test('a run that began before the mark was set keeps it', () => {
+    const to = on(newDisk())
+    const earlier = writerOf(to)
+    writerOf(to, { hasJournal: true }).close()
+    earlier.publish(new SourceCluster().contents(earlier))
+    expect(versionOf(to)).toBe(2)
+  })
+
+  test.each(['flip', 'delete'] as const)('it is set again after a %s of the catalog', (kind) => {
+    const disk = newDisk()
+    const to = on(disk)
+    new SourceCluster().backUp(to)
+    to.disk.makeFolderSync(`${folder}/journal`)
+    to.disk.makeFolderSync(`${folder}/journal/20260131T12`)
+    disk.damage.apply({ kind, path: `${folder}/catalog` })
+    writerOf(to).close()
+    expect(versionOf(to)).toBe(2)
+  })
+
+  test('a catalog of a later version is refused', () => {
+    const to = on(newDisk())
+    const catalog = { magic: 'quorate-backup-catalog', formatVersion: 3 }
+    new SourceCluster().backUp(to)
+    replaceFileSync(to.disk, `${folder}/catalog`, encodeCheckedText(catalog))
+    expect(failureOf(() => writerOf(to))).toMatch(/^QUORATE_FORMAT_VERSION.*format 3.*up to 2/)
   })
 })
 

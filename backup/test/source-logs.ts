@@ -11,6 +11,7 @@ import { LogBuilder } from '../../node/test/partition/log-builder.ts'
 import { markAfter, readEntries } from '../src/files/data-file.ts'
 import type { BackupFolder } from '../src/files/layout.ts'
 import { type BackupContents, isSameMark } from '../src/files/manifest.ts'
+import type { Keep } from '../src/files/prune.ts'
 import { type Backup, backupIds } from '../src/files/reader.ts'
 import type { ShardWriter } from '../src/files/shard-writer.ts'
 import { BackupWriter, type BackupWriterOptions } from '../src/files/writer.ts'
@@ -85,7 +86,7 @@ export class SourceLog {
 }
 
 export interface BackUpOptions extends Partial<Pick<BackupContents, 'kind' | 'timeMs'>> {
-  readonly keep?: number
+  readonly keep?: Keep
 }
 
 export class SourceCluster {

@@ -340,8 +340,12 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
     ['s3://bucket/prod', 'must be a local path, not a URL'],
   ],
   'quorate backup create --keep': [
-    ['0', '--keep must be a whole number of at least 1, not 0'],
-    ['7d', 'not 7d'],
+    ['0', '--keep must be a whole number of at least 1, or a duration such as 36h or 14d, not 0'],
+    ['0d', 'not 0d'],
+    ['2w', 'not 2w'],
+    ['1.5d', 'not 1.5d'],
+    ['14m', 'could mean minutes or months; write 840s or 434d'],
+    ['7d', accepted],
     ['48', accepted],
   ],
   'quorate backup create --max-pause': [

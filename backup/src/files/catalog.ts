@@ -8,29 +8,35 @@ import {
   backupFormatVersion,
   catalogPath,
   DamagedFileError,
+  journalCatalogVersion,
   reading,
 } from './layout.ts'
 import { backupIdSchema, checkedBackupFields } from './manifest.ts'
 
 const catalogSchema = s.inline({ clusterId: s.hex(16), backups: s.list(backupIdSchema) })
-export interface Catalog extends ValueOf<typeof catalogSchema> {}
+export interface Catalog extends ValueOf<typeof catalogSchema> {
+  /**
+   * True if the directory has a journal. It is stored as the format version, so that a program that cannot read
+   * journals refuses the directory instead of restoring an older moment.
+   */
+  readonly hasJournal: boolean
+}
 
 const magic = 'quorate-backup-catalog'
 
-export function encodeCatalog({ clusterId, backups }: Catalog): Uint8Array {
-  return encodeCheckedText({ magic, formatVersion: backupFormatVersion, clusterId, backups })
+export function encodeCatalog({ clusterId, backups, hasJournal }: Catalog): Uint8Array {
+  const formatVersion = hasJournal ? journalCatalogVersion : backupFormatVersion
+  return encodeCheckedText({ magic, formatVersion, clusterId, backups })
 }
 
 /** Returns the catalog, or the error if it is missing or damaged. Throws QUORATE_FORMAT_VERSION if it is too new. */
 export function readCatalog(from: BackupFolder): Catalog | DamagedFileError {
   const path = catalogPath(from)
   return orDamage(() => {
-    const catalog = readValue(
-      catalogSchema,
-      checkedBackupFields(readWhole(from, path), path, magic),
-    )
-    if (!(catalog instanceof Mismatch)) return catalog
-    throw new DamagedFileError(path, 'is not a valid catalog')
+    const fields = checkedBackupFields(readWhole(from, path), path, magic, journalCatalogVersion)
+    const catalog = readValue(catalogSchema, fields)
+    if (catalog instanceof Mismatch) throw new DamagedFileError(path, 'is not a valid catalog')
+    return { ...catalog, hasJournal: fields['formatVersion'] === journalCatalogVersion }
   })
 }
 

@@ -5,7 +5,7 @@ import { isLockName } from '@quorate/node/storage/folder/layout'
 import type { ShardId } from '@quorate/node/storage/log/log-entry'
 import type { LogMark } from '@quorate/node/storage/log/log-view'
 import { QuorateError } from '@quorate/protocol'
-import { orDamage, readCatalog } from './catalog.ts'
+import { type Catalog, orDamage, readCatalog } from './catalog.ts'
 import {
   type BackupFolder,
   catalogName,
@@ -24,7 +24,8 @@ import { decodeTrailer, type Trailer, trailerBytes } from './trailer.ts'
 export type FileVisitor = (shard: ShardId, before: LogMark, file: EntryFile) => void
 
 export interface Inventory {
-  readonly hasCatalog: boolean
+  /** It is undefined if the catalog is missing or damaged. */
+  readonly catalog: Catalog | undefined
   /** The files of the newest readable backup and of interrupted runs. The next backup is likely to reuse them. */
   readonly recentFiles: readonly DataFile[]
   readonly damagedManifests: readonly DamagedFileError[]
@@ -76,7 +77,7 @@ export function takeInventory(
     recentFiles.push(file)
     found(read.shard, read.before, file)
   }
-  return { hasCatalog, recentFiles, damagedManifests }
+  return { catalog: hasCatalog ? catalog : undefined, recentFiles, damagedManifests }
 }
 
 function checkEmpty(from: BackupFolder, catalogError: DamagedFileError): void {

@@ -6,6 +6,8 @@ import { QuorateError } from '@quorate/protocol'
 
 /** The version of the backup format. Every later version of quorate must keep reading each released one. */
 export const backupFormatVersion = 1
+/** The version of the catalog of a directory that has a journal. All other files keep `backupFormatVersion`. */
+export const journalCatalogVersion = 2
 
 /** A backup directory, and the disk that holds it. */
 export interface BackupFolder {
@@ -16,6 +18,7 @@ export interface BackupFolder {
 export const catalogName = 'catalog'
 export const manifestsName = 'manifests'
 export const dataName = 'data'
+export const journalName = 'journal'
 /** The subdirectory for files that are still being written. Nothing in it belongs to a backup. */
 export const temporaryName = 'tmp'
 

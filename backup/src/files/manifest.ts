@@ -142,14 +142,15 @@ export function checkedBackupFields(
   bytes: Uint8Array,
   path: string,
   expectedMagic: string,
+  versionMax: number = backupFormatVersion,
 ): Readonly<Record<string, unknown>> {
   const fields = decodeCheckedText(bytes)
   if (!isJsonObject(fields)) throw new DamagedFileError(path, 'does not match its checksum')
   const { magic: found, formatVersion } = fields
   if (found !== expectedMagic || !matches(s.count, formatVersion))
     throw new DamagedFileError(path, 'is another kind of file')
-  if (formatVersion > backupFormatVersion)
-    throw newerFormat(path, `backup format ${formatVersion}`, backupFormatVersion)
+  if (formatVersion > versionMax)
+    throw newerFormat(path, `backup format ${formatVersion}`, versionMax)
   return fields
 }
 

@@ -1,6 +1,7 @@
 // Removes old backups. The manifests go first, and the data files only once that removal is durable, so every manifest
 // that survives a crash still has its files.
 import { orDamage } from './catalog.ts'
+import { type DatedBackup, type Keep, keptOf } from './expiry.ts'
 import {
   type BackupFolder,
   DamagedFileError,
@@ -12,6 +13,8 @@ import {
 } from './layout.ts'
 import { filesOf } from './manifest.ts'
 import { namesIn, presentIds, readBackup } from './reader.ts'
+
+export type { Keep } from './expiry.ts'
 
 export interface Pruned {
   /** The ids of the removed backups, oldest first. */
@@ -28,11 +31,8 @@ export interface PruneTarget extends BackupFolder {
   writeCatalog(backups: readonly string[]): void
 }
 
-/**
- * Keeps the newest `keep` backups and removes the others. It also keeps the newest consistent backup, so that salvaged
- * ones never displace the last backup that is known to be whole.
- */
-export function prune(target: PruneTarget, keep: number): Pruned {
+/** Removes the backups that have expired, and then the files that no backup lists. */
+export function prune(target: PruneTarget, keep: Keep): Pruned {
   const { disk, folder } = target
   const { kept, removed, needed, blockedBy } = choose(target, keep)
   const result = { removedBackups: removed, removedFiles: 0, removedBytes: 0, blockedBy }
@@ -60,30 +60,33 @@ export function prune(target: PruneTarget, keep: number): Pruned {
 }
 
 interface Choice {
-  readonly kept: string[]
-  readonly removed: string[]
+  readonly kept: readonly string[]
+  readonly removed: readonly string[]
   /** The hashes of the files that the kept backups list. */
-  readonly needed: Set<string>
-  readonly blockedBy: DamagedFileError[]
+  readonly needed: ReadonlySet<string>
+  readonly blockedBy: readonly DamagedFileError[]
 }
 
-function choose(from: BackupFolder, keep: number): Choice {
-  const choice: Choice = { kept: [], removed: [], needed: new Set(), blockedBy: [] }
-  let hasConsistent = false
-  for (const id of presentIds(from).reverse()) {
+function choose(from: BackupFolder, keep: Keep): Choice {
+  const backups: DatedBackup[] = []
+  const blockedBy: DamagedFileError[] = []
+  for (const id of presentIds(from)) {
     const backup = orDamage(() => readBackup(from, id))
-    if (backup instanceof DamagedFileError) {
-      choice.blockedBy.unshift(backup)
-      continue
-    }
-    const isConsistent = backup.manifest.kind === 'consistent'
-    if (choice.kept.length >= keep && (hasConsistent || !isConsistent)) {
-      choice.removed.unshift(id)
-      continue
-    }
-    if (isConsistent) hasConsistent = true
-    choice.kept.unshift(id)
-    for (const { sha256 } of backup.manifest.shards.flatMap(filesOf)) choice.needed.add(sha256)
+    if (backup instanceof DamagedFileError) blockedBy.push(backup)
+    else
+      backups.push({
+        id,
+        timeMs: backup.manifest.timeMs,
+        isBase: backup.manifest.kind === 'consistent',
+      })
   }
-  return choice
+  const kept = keptOf(backups, keep).map(({ id }) => id)
+  const needed = new Set<string>()
+  for (const id of kept) {
+    for (const { sha256 } of readBackup(from, id).manifest.shards.flatMap(filesOf))
+      needed.add(sha256)
+  }
+  const isKept = new Set(kept)
+  const removed = backups.map(({ id }) => id).filter((id) => !isKept.has(id))
+  return { kept, removed, needed, blockedBy }
 }

@@ -6,15 +6,16 @@ import { folderOf } from '@quorate/node/storage/disk/disk'
 import { replaceFileSync, writeNewFileSync } from '@quorate/node/storage/folder/checked-text'
 import { type ShardId, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
-import { encodeCatalog, orDamage } from './catalog.ts'
+import { type Catalog, encodeCatalog, orDamage, readCatalog } from './catalog.ts'
 import { checkContent, checkPresent } from './data-file.ts'
 import { type Inventory, takeInventory } from './inventory.ts'
 import {
   type BackupFolder,
   backupId,
   catalogPath,
-  type DamagedFileError,
+  DamagedFileError,
   dataName,
+  journalName,
   manifestPath,
   manifestsName,
   sequenceOf,
@@ -29,7 +30,7 @@ import {
   filesOf,
 } from './manifest.ts'
 import { NewFile } from './new-file.ts'
-import { type Pruned, prune } from './prune.ts'
+import { type Keep, type Pruned, prune } from './prune.ts'
 import { type Backup, backupIds, namesIn, presentIds, readBackup } from './reader.ts'
 import { type ShardTarget, ShardWriter } from './shard-writer.ts'
 import { StoredFiles } from './stored-files.ts'
@@ -44,6 +45,8 @@ export interface BackupWriterOptions extends BackupFolder {
   }
   /** The size at which an entry file ends. An interrupted run loses at most this much of each log. */
   readonly fileBytesMax?: number
+  /** Marks the directory as one with a journal as soon as the writer opens it. No later run removes the mark. */
+  readonly hasJournal?: true
 }
 
 /** A file of an earlier run that this run has found missing or damaged. The new backup does not depend on the damage. */
@@ -110,7 +113,7 @@ export class BackupWriter implements BackupFolder {
     this.#inventory = takeInventory(this, clusterId, (shard, before, file) => {
       this.#storedOf(shard).add(before, file)
     })
-    this.#change(() => this.#prepare(this.#inventory.hasCatalog))
+    this.#change(() => this.#prepare(this.#inventory.catalog))
   }
 
   /** The number of bytes that this run has written to data files. */
@@ -173,9 +176,10 @@ export class BackupWriter implements BackupFolder {
     })
   }
 
-  /** Removes all but the newest `keep` backups, and then the files that no backup lists. Call it after `publish`. */
-  prune(keep: number): Pruned {
-    if (!Number.isSafeInteger(keep) || keep < 1) throw new Error(`cannot keep ${keep} backups`)
+  /** Removes the backups that have expired, and then the files that no backup needs. Call it after `publish`. */
+  prune(keep: Keep): Pruned {
+    const amount = typeof keep === 'number' ? keep : keep.durationMs
+    if (!Number.isSafeInteger(amount) || amount < 1) throw new Error(`cannot keep ${amount}`)
     const { disk, folder } = this
     const checkLock = (): void => this.#checkLock()
     const writeCatalog = (backups: readonly string[]): void => this.#writeCatalog(backups)
@@ -203,20 +207,20 @@ export class BackupWriter implements BackupFolder {
     this.#failure ??= new Error('the backup writer is closed')
   }
 
-  #prepare(hasCatalog: boolean): void {
+  #prepare(catalog: Catalog | undefined): void {
     const { disk, folder } = this
     if (!disk.existsSync(folder)) disk.makeFolderSync(folder)
     // Free the space of unfinished files first, because the disk may be full.
     const temporary = `${folder}/${temporaryName}`
     for (const name of namesIn(this, temporary)) disk.removeSync(`${temporary}/${name}`)
     // The catalog must be durable before anything else, because it marks the directory as a backup directory.
-    if (hasCatalog) disk.syncFolderSync(folder)
-    else {
+    if (catalog === undefined) {
       disk.syncFolderSync(folderOf(folder) || '.')
       const ids = presentIds(this)
       if (ids.length > 0) disk.syncFolderSync(`${folder}/${manifestsName}`)
       this.#writeCatalog(ids)
-    }
+    } else if (!catalog.hasJournal && this.#hasJournal()) this.#writeCatalog(catalog.backups)
+    else disk.syncFolderSync(folder)
     for (const name of [dataName, manifestsName, temporaryName]) {
       if (!disk.existsSync(`${folder}/${name}`)) disk.makeFolderSync(`${folder}/${name}`)
     }
@@ -270,7 +274,23 @@ export class BackupWriter implements BackupFolder {
   #writeCatalog(backups: readonly string[]): void {
     this.#checkLock()
     const { clusterId } = this.#options
-    replaceFileSync(this.disk, catalogPath(this), encodeCatalog({ clusterId, backups }))
+    const write = (hasJournal: boolean): void =>
+      replaceFileSync(
+        this.disk,
+        catalogPath(this),
+        encodeCatalog({ clusterId, backups, hasJournal }),
+      )
+    const hasJournal = this.#hasJournal()
+    write(hasJournal)
+    // A bucket has no lock, so this write may have replaced the catalog of a run that has just begun a journal.
+    if (!hasJournal && this.#hasJournal()) write(true)
+  }
+
+  #hasJournal(): boolean {
+    if (this.#options.hasJournal || this.#inventory.catalog?.hasJournal) return true
+    const catalog = readCatalog(this)
+    if (!(catalog instanceof DamagedFileError) && catalog.hasJournal) return true
+    return namesIn(this, `${this.folder}/${journalName}`).length > 0
   }
 
   #checkLock(): void {

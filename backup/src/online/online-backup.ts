@@ -11,7 +11,7 @@ import {
   shardKey,
 } from '@quorate/node/storage/log/log-entry'
 import { type BackupShard, type DataFile, filesOf, shardName } from '../files/manifest.ts'
-import type { Pruned } from '../files/prune.ts'
+import type { Keep, Pruned } from '../files/prune.ts'
 import type { Backup } from '../files/reader.ts'
 import { BackupWriter, type BackupWriterOptions, type FoundDamage } from '../files/writer.ts'
 import { buildReport } from '../replay/build-report.ts'
@@ -29,8 +29,8 @@ export interface OnlineBackupOptions
     BackupRunOptions {
   /** The rate at which each node is read. It may be Infinity. */
   readonly bytesPerSecond: number
-  /** The number of backups that remain in the directory afterwards. By default all remain. */
-  readonly keep?: number | undefined
+  /** What remains in the directory afterwards. By default all backups remain. */
+  readonly keep?: Keep | undefined
   /** Called often, whenever the copy has got further. `totalBytes` is an estimate. */
   progress?(doneBytes: number, totalBytes: number): void
   /** Called now and then while the files of earlier backups are checked. */

@@ -17,7 +17,7 @@ import { logBeginMark } from '@quorate/node/storage/log/log-view'
 import { counted } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
 import { type BackupManifest, shardName } from '../files/manifest.ts'
-import type { Pruned } from '../files/prune.ts'
+import type { Keep, Pruned } from '../files/prune.ts'
 import { type Backup, backupIds, openBackup } from '../files/reader.ts'
 import { BackupWriter, type BackupWriterOptions, type FoundDamage } from '../files/writer.ts'
 import { buildReport } from '../replay/build-report.ts'
@@ -39,8 +39,8 @@ export interface SalvageOptions extends Omit<BackupWriterOptions, 'clusterId'> {
   readonly data: DataFolder
   /** If true, a missing or damaged log is no error, and the backup gets what can be read of it. */
   readonly partial?: boolean | undefined
-  /** The number of backups that remain in the directory afterwards. By default all remain. */
-  readonly keep?: number | undefined
+  /** What remains in the directory afterwards. By default all backups remain. */
+  readonly keep?: Keep | undefined
   progress?(doneBytes: number, totalBytes: number): void
 }
 

@@ -11,13 +11,14 @@ import type { SalvageResult } from '@quorate/backup/salvage/salvage'
 import { limits } from '@quorate/node/limits/limits'
 import { counted, durationText, roughSizeText } from '@quorate/node/text/units'
 import { backupTimeLevel, callOperation, requesterOf } from '@quorate/protocol/private'
-import { durationMs, optionalWholeNumber } from '../common/arguments.ts'
+import { durationMs } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
 import { InterruptedError, UsageError } from '../common/errors.ts'
 import { printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
 import { type BackupTarget, withBackupTarget } from './folder.ts'
+import { keepOf } from './keep.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
 import { type ProgressBar, progressBar } from './progress.ts'
 import { bytesPerSecondOf } from './rate.ts'
@@ -42,8 +43,8 @@ export function defineCreate(backup: CliCommand): void {
     .command('create <dir>')
     .description('add a consistent, incremental backup of a running cluster to a directory')
     .option(
-      '--keep <count>',
-      'number of backups to keep; older ones are removed after a successful run',
+      '--keep <limit>',
+      'number of backups to keep, or a duration such as 14d within which everything stays restorable; the rest is removed after a successful run',
     )
     .option(
       '--rate <size>',
@@ -74,7 +75,7 @@ async function runCreate(
 ): Promise<void> {
   if (options.data !== undefined) return runSalvage(folder, options.data, options, command)
   const settings = {
-    keep: optionalWholeNumber('--keep', options.keep, 1),
+    keep: keepOf(options.keep),
     bytesPerSecond: bytesPerSecondOf(options.rate),
     pauseMs: pauseMsOf(options.maxPause),
     partial: options.partial,
@@ -138,7 +139,7 @@ async function runSalvage(
       `--data reads a stopped node, and ${ofCluster.long} is for a running cluster; give only one`,
     )
   }
-  const keep = optionalWholeNumber('--keep', options.keep, 1)
+  const keep = keepOf(options.keep)
   const settings = { keep, partial: options.partial }
   const { backUpStoppedNode } = await import('./salvage.ts')
   const result = await withBackupTarget(folder, (to) => backUpStoppedNode(data, to, settings))

@@ -1,10 +1,11 @@
 // A release backs up its running cluster. After the upgrade, this checkout adds to the same backup directory, verifies
 // it, and restores the release's backup.
 
-import { rmSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as library from '@quorate/client'
 import { latestLevel } from '@quorate/node/limits/level'
+import { decodeCheckedText, encodeCheckedText } from '@quorate/node/storage/folder/checked-text'
 import { quorateScript, runCommand, waitUntil } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
@@ -81,5 +82,31 @@ test.for(releases.filter(({ level }) => level >= levelOf.backups))(
       const context = { ...workContext({ library, client, waitUntil }, work), isRestored: true }
       await allWork[work].finish(context, notes.get(work))
     }
+  },
+)
+
+test.for(releases.filter(({ level }) => level >= levelOf.backups))(
+  '$commit reads a directory that this checkout has written to, until the directory has a journal',
+  needs('git-history'),
+  async (release) => {
+    const released = releasedScript(release)
+    const cluster = await plannedCluster({ nodes: 1, script: released })
+    const { address } = cluster.node('n1')
+    const folder = join(cluster.folder, 'backup')
+    const create = ['backup', 'create', folder, '--server', address]
+    await run(quorateScript, ...create)
+    await run(released, 'backup', 'verify', folder)
+
+    const fields = decodeCheckedText(readFileSync(join(folder, 'catalog'))) as object
+    writeFileSync(join(folder, 'catalog'), encodeCheckedText({ ...fields, formatVersion: 2 }))
+    const catalog = readFileSync(join(folder, 'catalog'))
+    const plan = ['--new-plan', join(cluster.folder, 'restored.json'), '--nodes', address]
+    const restore = ['server', 'format', '--backup', folder, ...plan]
+    for (const words of [create, ['backup', 'verify', folder], restore]) {
+      const { exitCode, stderr } = await runCommand(process.execPath, [released, ...words])
+      expect(stderr).toMatch(/QUORATE_FORMAT_VERSION.*catalog has backup format 2/)
+      expect(exitCode).toBe(1)
+    }
+    expect(readFileSync(join(folder, 'catalog'))).toEqual(catalog)
   },
 )
