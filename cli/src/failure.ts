@@ -327,6 +327,7 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_BACKUP_FOREIGN: 'choose an empty directory; each cluster needs its own',
   QUORATE_BACKUP_DISK_FULL:
     'free up space and run the command again; earlier backups are intact, and copied files are reused',
+  QUORATE_BUCKET_FAILED: 'check the bucket and the AWS settings, then run the command again',
   QUORATE_BACKUP_INCOMPLETE:
     'fix the cause and run the command again; earlier backups are intact, and copied files are reused',
 }

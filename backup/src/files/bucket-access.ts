@@ -1,6 +1,7 @@
 // What a bucket offers besides the `Disk` as which it is presented. The backup code works on any disk, and asks for
 // this only where a bucket needs other treatment than a directory: it has no lock, and each read has a high latency.
 import type { Disk } from '@quorate/node/storage/disk/disk'
+import { QuorateError } from '@quorate/protocol'
 
 export interface StoredObject {
   /** The name within the listed folder. */
@@ -21,6 +22,8 @@ export interface PlannedRead {
   readonly path: string
   /** If it is given, only this many bytes at the end of the file will be read. Otherwise the whole file will. */
   readonly tailBytes?: number
+  /** The size of the file, if it is known. More small files are then downloaded at a time. */
+  readonly sizeBytes?: number
 }
 
 export interface BucketAccess {
@@ -31,6 +34,17 @@ export interface BucketAccess {
    * announcement. The caller may skip reads and make others, which affects only the speed.
    */
   readAhead(reads: readonly PlannedRead[]): void
+}
+
+/** A request to a bucket has failed. This says nothing about the files in the bucket. */
+export class BucketError extends QuorateError {
+  /** What the user should do. */
+  readonly advice: string
+
+  constructor(detail: string, advice: string) {
+    super('QUORATE_BUCKET_FAILED', detail)
+    this.advice = advice
+  }
 }
 
 /** Returns undefined if the disk is a file system. */

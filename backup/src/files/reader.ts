@@ -1,9 +1,10 @@
 // Finds the backups in a directory and reads their manifests. A reader takes no lock and writes nothing, so it works
 // on a read-only copy and beside a running backup. data-file.ts reads the logs that a manifest lists.
 import { createHash } from 'node:crypto'
-import { dirname, join } from 'node:path'
+import { dirname } from 'node:path'
 import { DiskError, quorateErrorOf } from '@quorate/node/storage/disk/disk'
 import { QuorateError } from '@quorate/protocol'
+import { BucketError, bucketOf } from './bucket-access.ts'
 import { readCatalog, readWhole } from './catalog.ts'
 import {
   type BackupFolder,
@@ -59,23 +60,29 @@ export function chooseBackup(from: BackupFolder, id?: string): string {
   throw new QuorateError('QUORATE_BACKUP_NOT_FOUND', detail)
 }
 
+/** In a bucket, each look at a directory takes two requests. */
+const bucketNeighboursMax = 10
+
 /**
  * Returns the backup directories that lie directly inside a wrong path, or up to two levels above it. People give the
  * parent of a backup directory, append the id of a backup to it, or name a manifest.
  */
 function backupFoldersNear({ disk, folder }: BackupFolder): string[] {
-  const inside = orElse([], () => disk.listSync(folder).sort()).map((name) => join(folder, name))
+  const names = orElse([], () => disk.listSync(folder).sort())
+  const inside = (bucketOf(disk) === undefined ? names : names.slice(0, bucketNeighboursMax)).map(
+    (name) => `${folder === '/' ? '' : folder}/${name}`,
+  )
   return [...new Set([...inside, dirname(folder), dirname(dirname(folder))])].filter((near) =>
     orElse(false, () => near !== folder && disk.existsSync(catalogPath({ disk, folder: near }))),
   )
 }
 
-/** Returns `fallback` if `read` fails with a disk error, so that an unreadable neighbour does not hide the real error. */
+/** Returns `fallback` if the disk or the bucket fails, so that an unreadable neighbour does not hide the real error. */
 function orElse<Result>(fallback: Result, read: () => Result): Result {
   try {
     return read()
   } catch (error) {
-    if (error instanceof DiskError) return fallback
+    if (error instanceof DiskError || error instanceof BucketError) return fallback
     throw error
   }
 }

@@ -267,6 +267,7 @@ const rows = {
   QUORATE_BACKUP_FOREIGN: [173, 'final', 'none', 'the directory cannot be used for this backup'],
   QUORATE_BACKUP_DISK_FULL: [174, 'final', 'none', 'the disk of the backup directory is full'],
   QUORATE_BACKUP_INCOMPLETE: [175, 'final', 'none', 'the backup could not be completed'],
+  QUORATE_BUCKET_FAILED: [176, 'final', 'none', 'the bucket cannot be used'],
 } as const
 
 export type ErrorCode = keyof typeof rows

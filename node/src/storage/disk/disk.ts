@@ -135,6 +135,8 @@ export function folderOf(path: string): string {
 /** Converts a DiskError during a command or start-up to a QuorateError. Other errors pass through. */
 export function quorateErrorOf(error: unknown): unknown {
   if (!(error instanceof DiskError)) return error
+  // A disk that is not a file system, such as a backup's bucket, supplies its own error.
+  if (error.cause instanceof QuorateError) return error.cause
   if (error.code !== 'EMFILE') return ofDisk(error)
   return new QuorateError('QUORATE_TOO_MANY_FILES', error.message, { cause: error })
 }
