@@ -5,19 +5,23 @@ import { isLockName } from '@quorate/node/storage/folder/layout'
 import type { ShardId } from '@quorate/node/storage/log/log-entry'
 import type { LogMark } from '@quorate/node/storage/log/log-view'
 import { QuorateError } from '@quorate/protocol'
+import { bucketOf } from './bucket-access.ts'
 import { type Catalog, orDamage, readCatalog } from './catalog.ts'
 import {
   type BackupFolder,
   catalogName,
+  checkOwner,
   DamagedFileError,
   dataName,
   dataPath,
   isSha256,
   manifestsName,
   reading,
+  sequenceOf,
 } from './layout.ts'
 import { type BackupManifest, type DataFile, type EntryFile, filesOf } from './manifest.ts'
 import { namesIn, presentIds, readBackup } from './reader.ts'
+import { type BucketContents, type ListedData, listBucket } from './shared-bucket.ts'
 import { decodeTrailer, type Trailer, trailerBytes } from './trailer.ts'
 
 /** Receives a stored file that continues the shard's log at `before`. For a state file, `file.last` equals `before`. */
@@ -29,47 +33,54 @@ export interface Inventory {
   /** The files of the newest readable backup and of interrupted runs. The next backup is likely to reuse them. */
   readonly recentFiles: readonly DataFile[]
   readonly damagedManifests: readonly DamagedFileError[]
+  /** The highest sequence number of any backup, or 0. */
+  readonly sequence: number
+  /** The data files of a bucket. It is undefined for a directory. */
+  readonly listedData: ListedData | undefined
 }
 
 /** The names that a directory may contain and still count as empty. A first run that fails can leave `catalog.tmp`. */
 const bystanders: ReadonlySet<string> = new Set(['lost+found', '.DS_Store', `${catalogName}.tmp`])
 
 /**
- * Passes every stored file to `found`. Throws QUORATE_BACKUP_FOREIGN for the directory of another cluster or program,
- * and QUORATE_FORMAT_VERSION if a newer version has written to it.
+ * Passes every file that the run may reuse to `found`. Throws QUORATE_BACKUP_FOREIGN for the directory of another
+ * cluster or program, and QUORATE_FORMAT_VERSION if a newer version has written to it.
  */
 export function takeInventory(
   from: BackupFolder,
   clusterId: string,
   found: FileVisitor,
 ): Inventory {
-  const checkOwner = (owner: string): void => {
-    if (owner === clusterId) return
-    const detail = `${from.folder} holds backups of cluster ${owner}, but this is cluster ${clusterId}`
-    throw new QuorateError('QUORATE_BACKUP_FOREIGN', detail)
-  }
+  // The names are listed first, because a concurrent first run in a bucket writes its catalog before anything else.
+  const names = namesIn(from, from.folder)
   const catalog = readCatalog(from)
   const hasCatalog = !(catalog instanceof DamagedFileError)
-  if (hasCatalog) checkOwner(catalog.clusterId)
+  if (hasCatalog) checkOwner(from, catalog.clusterId, clusterId)
   let isOurs = hasCatalog
-  const unlisted = new Set(namesIn(from, `${from.folder}/${dataName}`).filter(isSha256))
+  const listed = listBucket(from)
+  const ids = listed?.manifests.objects.map(({ name }) => name) ?? presentIds(from)
+  const reusable = listed === undefined ? allIn(from, ids) : reusableIn(from, listed)
+  const unlisted = new Set(reusable.files)
   const damagedManifests: DamagedFileError[] = []
   let recentFiles: DataFile[] = []
-  for (const id of presentIds(from)) {
+  for (const id of reusable.ids) {
     const backup = orDamage(() => readBackup(from, id))
     if (backup instanceof DamagedFileError) {
       damagedManifests.push(backup)
       continue
     }
     recentFiles = backup.manifest.shards.flatMap(filesOf)
-    checkOwner(backup.manifest.clusterId)
+    checkOwner(from, backup.manifest.clusterId, clusterId)
     isOurs = true
     forEachFile(backup.manifest, (shard, before, file) => {
       unlisted.delete(file.sha256)
       found(shard, before, file)
     })
   }
-  if (!isOurs) checkEmpty(from, catalog as DamagedFileError)
+  if (!isOurs) checkEmpty(from, names, catalog as DamagedFileError)
+  bucketOf(from.disk)?.readAhead(
+    [...unlisted].map((sha256) => ({ path: dataPath(from, sha256), tailBytes: trailerBytes })),
+  )
   for (const sha256 of unlisted) {
     const read = orDamage(() => readTrailer(from, sha256))
     if (read instanceof DamagedFileError || read?.clusterId !== clusterId) continue
@@ -77,13 +88,46 @@ export function takeInventory(
     recentFiles.push(file)
     found(read.shard, read.before, file)
   }
-  return { catalog: hasCatalog ? catalog : undefined, recentFiles, damagedManifests }
+  const known = hasCatalog ? [...catalog.backups, ...ids] : ids
+  return {
+    catalog: hasCatalog ? catalog : undefined,
+    recentFiles,
+    damagedManifests,
+    sequence: known.reduce((highest, id) => Math.max(highest, sequenceOf(id)), 0),
+    listedData: listed?.data,
+  }
 }
 
-function checkEmpty(from: BackupFolder, catalogError: DamagedFileError): void {
-  const names = namesIn(from, from.folder).filter((name) => {
-    return !bystanders.has(name) && !isLockName(name)
+/** The backups whose files a run may reuse, oldest first, and the hashes of further files that it may reuse. */
+interface Reusable {
+  readonly ids: readonly string[]
+  readonly files: readonly string[]
+}
+
+function allIn(from: BackupFolder, ids: readonly string[]): Reusable {
+  return { ids, files: namesIn(from, `${from.folder}/${dataName}`).filter(isSha256) }
+}
+
+/** A concurrent run may prune everything in a bucket that is older than the newest consistent backup. */
+function reusableIn(from: BackupFolder, { manifests, data }: BucketContents): Reusable {
+  const position = manifests.objects.findLastIndex(({ name }) => {
+    const backup = orDamage(() => readBackup(from, name))
+    return !(backup instanceof DamagedFileError) && backup.manifest.kind === 'consistent'
   })
+  const sinceMs = manifests.objects[position]?.storedAtMs ?? Number.NEGATIVE_INFINITY
+  const files = [...data.objects.values()].filter(({ storedAtMs }) => storedAtMs >= sinceMs)
+  return {
+    ids: manifests.objects.slice(Math.max(0, position)).map(({ name }) => name),
+    files: files.map(({ name }) => name),
+  }
+}
+
+function checkEmpty(
+  from: BackupFolder,
+  all: readonly string[],
+  catalogError: DamagedFileError,
+): void {
+  const names = all.filter((name) => !bystanders.has(name) && !isLockName(name))
   if (names.length === 0) return
   if ([catalogName, dataName, manifestsName].every((name) => names.includes(name)))
     throw catalogError

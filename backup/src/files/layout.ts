@@ -87,6 +87,13 @@ export function writing<Result>(write: () => Result): Result {
   }
 }
 
+/** Throws QUORATE_BACKUP_FOREIGN unless `owner`, which a file of the directory names, is this cluster. */
+export function checkOwner({ folder }: BackupFolder, owner: string, clusterId: string): void {
+  if (owner === clusterId) return
+  const detail = `${folder} holds backups of cluster ${owner}, but this is cluster ${clusterId}`
+  throw new QuorateError('QUORATE_BACKUP_FOREIGN', detail)
+}
+
 export function newerFormat(path: string, found: string, supported: number): QuorateError {
   const detail = `${path} has ${found}, but this version of quorate supports up to ${supported}`
   return new QuorateError('QUORATE_FORMAT_VERSION', detail)

@@ -1,18 +1,22 @@
 // Removes old backups. The manifests go first, and the data files only once that removal is durable, so every manifest
-// that survives a crash still has its files.
+// that survives a crash still has its files. In a bucket, it also spares what concurrent runs may use.
+import { bucketOf } from './bucket-access.ts'
 import { orDamage } from './catalog.ts'
 import { type DatedBackup, type Keep, keptOf } from './expiry.ts'
 import {
   type BackupFolder,
+  checkOwner,
   DamagedFileError,
   dataName,
   dataPath,
   isSha256,
   manifestPath,
   manifestsName,
+  sequenceOf,
 } from './layout.ts'
-import { filesOf } from './manifest.ts'
+import { type BackupManifest, filesOf } from './manifest.ts'
 import { namesIn, presentIds, readBackup } from './reader.ts'
+import { type BucketContents, listBucket, overtakerOf, sparedIn } from './shared-bucket.ts'
 
 export type { Keep } from './expiry.ts'
 
@@ -26,67 +30,124 @@ export interface Pruned {
 }
 
 export interface PruneTarget extends BackupFolder {
+  readonly clusterId: string
   /** Throws unless this process still holds the lock. */
   checkLock(): void
-  writeCatalog(backups: readonly string[]): void
+  /** Writes the catalog without these backups. */
+  unlist(ids: ReadonlySet<string>): void
 }
 
 /** Removes the backups that have expired, and then the files that no backup lists. */
 export function prune(target: PruneTarget, keep: Keep): Pruned {
   const { disk, folder } = target
-  const { kept, removed, needed, blockedBy } = choose(target, keep)
-  const result = { removedBackups: removed, removedFiles: 0, removedBytes: 0, blockedBy }
-  if (blockedBy.length > 0) return { ...result, removedBackups: [] }
-  if (removed.length > 0) target.writeCatalog(kept)
+  const listed = listBucket(target)
+  const choice = choose(target, listed, keep)
+  if ('damaged' in choice) {
+    // A manifest that is gone was removed by a concurrent run, which also does the rest of the pruning.
+    const present = new Set(presentIds(target).map((id) => manifestPath(target, id)))
+    const blockedBy = choice.damaged.filter(({ path }) => present.has(path))
+    return { removedBackups: [], removedFiles: 0, removedBytes: 0, blockedBy }
+  }
+  const { removed } = choice
+  if (removed.length > 0) target.unlist(new Set(removed))
   for (const id of removed) {
     target.checkLock()
     disk.removeSync(manifestPath(target, id))
   }
   // This sync is needed even if nothing was removed, because a killed run may have left its removals unsynced.
   disk.syncFolderSync(`${folder}/${manifestsName}`)
-  for (const name of namesIn(target, `${folder}/${dataName}`)) {
-    if (!isSha256(name) || needed.has(name)) continue
+  const result = { removedBackups: removed, removedFiles: 0, removedBytes: 0, blockedBy: [] }
+  for (const { name, sizeBytes } of unneededFiles(target, listed, choice)) {
     target.checkLock()
-    const file = disk.openSync(dataPath(target, name), 'read')
-    try {
-      result.removedBytes += file.sizeSync()
-    } finally {
-      file.close()
-    }
-    disk.removeSync(file.path)
+    disk.removeSync(dataPath(target, name))
     result.removedFiles += 1
+    result.removedBytes += sizeBytes
   }
+  // A bucket deletes in the background.
+  if (listed !== undefined) disk.syncFolderSync(`${folder}/${dataName}`)
   return result
 }
 
 interface Choice {
-  readonly kept: readonly string[]
   readonly removed: readonly string[]
   /** The hashes of the files that the kept backups list. */
   readonly needed: ReadonlySet<string>
-  readonly blockedBy: readonly DamagedFileError[]
+  /** In a bucket, the files that were stored at or after this time stay as well. */
+  readonly sparedSinceMs: number
 }
 
-function choose(from: BackupFolder, keep: Keep): Choice {
+/** It reads the kept manifests twice, so that only one manifest is in memory at a time. */
+function choose(
+  target: PruneTarget,
+  listed: BucketContents | undefined,
+  keep: Keep,
+): Choice | { readonly damaged: readonly DamagedFileError[] } {
+  const ids = listed?.manifests.objects.map(({ name }) => name) ?? presentIds(target)
   const backups: DatedBackup[] = []
-  const blockedBy: DamagedFileError[] = []
-  for (const id of presentIds(from)) {
-    const backup = orDamage(() => readBackup(from, id))
-    if (backup instanceof DamagedFileError) blockedBy.push(backup)
-    else
-      backups.push({
-        id,
-        timeMs: backup.manifest.timeMs,
-        isBase: backup.manifest.kind === 'consistent',
-      })
-  }
-  const kept = keptOf(backups, keep).map(({ id }) => id)
+  const damaged = forEachManifest(target, ids, (manifest) => {
+    checkOwner(target, manifest.clusterId, target.clusterId)
+    backups.push({ id: manifest.id, timeMs: manifest.timeMs, isBase: isBase(manifest, listed) })
+  })
+  if (damaged.length > 0) return { damaged }
+  const baseIds = new Set(backups.filter((each) => each.isBase).map(({ id }) => id))
+  const spared = listed && sparedIn(listed.manifests, baseIds)
+  const unexpired = new Set(keptOf(backups, keep).map(({ id }) => id))
+  const isKept = (id: string): boolean =>
+    unexpired.has(id) || (spared !== undefined && sequenceOf(id) >= spared.sequence)
   const needed = new Set<string>()
-  for (const id of kept) {
-    for (const { sha256 } of readBackup(from, id).manifest.shards.flatMap(filesOf))
-      needed.add(sha256)
+  const lost = forEachManifest(target, ids.filter(isKept), ({ shards }) => {
+    for (const { sha256 } of shards.flatMap(filesOf)) needed.add(sha256)
+  })
+  if (lost.length > 0) return { damaged: lost }
+  return { removed: ids.filter((id) => !isKept(id)), needed, sparedSinceMs: spared?.sinceMs ?? 0 }
+}
+
+/** Visits the manifests that can be read, and returns the errors of the others. */
+function forEachManifest(
+  from: BackupFolder,
+  ids: readonly string[],
+  visit: (manifest: BackupManifest) => void,
+): DamagedFileError[] {
+  bucketOf(from.disk)?.readAhead(ids.map((id) => ({ path: manifestPath(from, id) })))
+  return ids.flatMap((id) => {
+    const backup = orDamage(() => readBackup(from, id))
+    if (backup instanceof DamagedFileError) return backup
+    visit(backup.manifest)
+    return []
+  })
+}
+
+/** A backup in a bucket must not replace older ones if it lacks files, or if its run is about to withdraw it. */
+function isBase({ id, kind, shards }: BackupManifest, listed: BucketContents | undefined): boolean {
+  if (kind !== 'consistent' || listed === undefined) return kind === 'consistent'
+  const { manifests, data } = listed
+  const storedAtMs = manifests.objects.find(({ name }) => name === id)?.storedAtMs ?? 0
+  if (overtakerOf(manifests, id, storedAtMs) !== undefined) return false
+  return shards.flatMap(filesOf).every((file) => data.damageOf(file) === undefined)
+}
+
+function* unneededFiles(
+  from: BackupFolder,
+  listed: BucketContents | undefined,
+  { needed, sparedSinceMs }: Choice,
+): Generator<{ readonly name: string; readonly sizeBytes: number }> {
+  if (listed !== undefined) {
+    for (const object of listed.data.objects.values()) {
+      if (!needed.has(object.name) && object.storedAtMs < sparedSinceMs) yield object
+    }
+    return
   }
-  const isKept = new Set(kept)
-  const removed = backups.map(({ id }) => id).filter((id) => !isKept.has(id))
-  return { kept, removed, needed, blockedBy }
+  for (const name of namesIn(from, `${from.folder}/${dataName}`)) {
+    if (isSha256(name) && !needed.has(name))
+      yield { name, sizeBytes: sizeOfFile(from, dataPath(from, name)) }
+  }
+}
+
+function sizeOfFile({ disk }: BackupFolder, path: string): number {
+  const file = disk.openSync(path, 'read')
+  try {
+    return file.sizeSync()
+  } finally {
+    file.close()
+  }
 }

@@ -29,7 +29,11 @@ export interface Backup extends BackupFolder {
 export function backupIds(from: BackupFolder): string[] {
   const catalog = readCatalog(from)
   const listed = catalog instanceof DamagedFileError ? [] : catalog.backups
-  return inOrder([...new Set([...listed, ...presentIds(from)])])
+  const present = presentIds(from)
+  const ids = inOrder([...new Set([...listed, ...present])])
+  if (bucketOf(from.disk) === undefined) return ids
+  // A slow run can write a catalog with backups that were pruned meanwhile. The newest backup is never among those.
+  return [...present, ...ids.slice(ids.indexOf(present.at(-1) ?? '') + 1)]
 }
 
 /** Returns the ids of the manifest files that exist, oldest first. */

@@ -9,7 +9,7 @@ import {
 import type { LogEntry, ShardId } from '@quorate/node/storage/log/log-entry'
 import { type LogMark, logBeginMark } from '@quorate/node/storage/log/log-view'
 import { QuorateError } from '@quorate/protocol'
-import { checkPresent, markAfter, readEntryFile } from './data-file.ts'
+import { markAfter, readEntryFile } from './data-file.ts'
 import type { BackupFolder } from './layout.ts'
 import { type BackupShard, type DataFile, type EntryFile, filesOf, shardName } from './manifest.ts'
 import type { NewFile } from './new-file.ts'
@@ -26,6 +26,8 @@ export interface ShardTarget extends BackupFolder {
   create(flush: () => void): NewFile
   seal(file: NewFile, trailer: Omit<Trailer, 'clusterId'>): DataFile
   discard(file: NewFile): void
+  /** Throws QUORATE_BACKUP_DAMAGED unless the file is stored and has the right size. */
+  checkPresent(file: DataFile): void
 }
 
 export class ShardWriter {
@@ -138,7 +140,7 @@ export class ShardWriter {
 
   /** Replaces the log with that of an earlier backup. Throws QUORATE_BACKUP_DAMAGED if one of its files is gone. */
   adopt(earlier: BackupShard): void {
-    for (const file of filesOf(earlier)) checkPresent(this.#target, file)
+    for (const file of filesOf(earlier)) this.#target.checkPresent(file)
     this.#closeFile()
     this.#start = earlier.start
     this.#state = earlier.state

@@ -13,6 +13,11 @@ export interface Trailer {
   readonly before: LogMark
   /** The position of the last entry. Invariant: it equals `before` exactly if the file holds a state. */
   readonly last: LogMark
+  /**
+   * In a bucket, the sequence number of the run that writes the file. It only makes the file's name differ from those
+   * of earlier runs. It is stored in place of the append time of `before`, which no reader uses.
+   */
+  readonly sequence?: number | undefined
 }
 
 export const trailerBytes = 112
@@ -21,7 +26,7 @@ export const trailerBytes = 112
 const magic = 0x5142_414b
 const crcAt = trailerBytes - 4
 
-export function encodeTrailer({ clusterId, shard, before, last }: Trailer): Uint8Array {
+export function encodeTrailer({ clusterId, shard, before, last, sequence }: Trailer): Uint8Array {
   const writer = new FieldWriter(trailerBytes)
   writer.uint32(magic)
   writer.uint32(backupFormatVersion)
@@ -29,7 +34,8 @@ export function encodeTrailer({ clusterId, shard, before, last }: Trailer): Uint
   writer.uint32(Number.parseInt(clusterId.slice(8), 16))
   writer.uint64(shard.topicId)
   writer.uint32(shard.partition)
-  for (const { index, term, chain, endOffset, appendTimeMs } of [before, last]) {
+  const first = { ...before, appendTimeMs: sequence ?? before.appendTimeMs }
+  for (const { index, term, chain, endOffset, appendTimeMs } of [first, last]) {
     writer.uint64(index)
     writer.uint64(term)
     writer.uint32(chain.high)

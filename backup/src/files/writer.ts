@@ -1,11 +1,13 @@
 // Writes backups to a directory. A run only adds files until it publishes its manifest, which it does after all data
 // is synced. A crash or a full disk at any moment therefore leaves the earlier backups as they were. A stored file
-// is read before it is reused, so that its damage does not pass into the new backup.
+// in a directory is read before it is reused, so that its damage does not pass into the new backup. In a bucket, that
+// would download the whole backup, so only its size is checked. shared-bucket.ts has the rules that replace the lock.
 
 import { folderOf } from '@quorate/node/storage/disk/disk'
 import { replaceFileSync, writeNewFileSync } from '@quorate/node/storage/folder/checked-text'
 import { type ShardId, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
+import { BucketError, bucketOf } from './bucket-access.ts'
 import { type Catalog, encodeCatalog, orDamage, readCatalog } from './catalog.ts'
 import { checkContent, checkPresent } from './data-file.ts'
 import { type Inventory, takeInventory } from './inventory.ts'
@@ -13,6 +15,7 @@ import {
   type BackupFolder,
   backupId,
   catalogPath,
+  checkOwner,
   DamagedFileError,
   dataName,
   journalName,
@@ -33,7 +36,9 @@ import { NewFile } from './new-file.ts'
 import { type Keep, type Pruned, prune } from './prune.ts'
 import { type Backup, backupIds, namesIn, presentIds, readBackup } from './reader.ts'
 import { type ShardTarget, ShardWriter } from './shard-writer.ts'
+import { type BucketContents, listBucket, overtakerOf } from './shared-bucket.ts'
 import { StoredFiles } from './stored-files.ts'
+import type { Trailer } from './trailer.ts'
 
 export interface BackupWriterOptions extends BackupFolder {
   readonly clusterId: string
@@ -59,6 +64,7 @@ export interface FoundDamage {
 const defaultFileBytesMax = 32 * 1024 * 1024
 /** The number of unfinished files above which the oldest is completed, to bound the use of file descriptors. */
 const openFilesMax = 64
+const catalogWritesMax = 3
 const gatheredBytes = 256 * 1024
 
 export class BackupWriter implements BackupFolder {
@@ -76,6 +82,8 @@ export class BackupWriter implements BackupFolder {
   /** The unfinished files, oldest first, each with the function that completes it. */
   readonly #open = new Map<NewFile, () => void>()
   readonly #gathered = new Uint8Array(gatheredBytes)
+  /** In a bucket, the sequence number of the next backup. A run in a directory chooses it when it publishes. */
+  #sequence: number | undefined
   #createdFiles = 0
   #sealedBytes = 0
   /** The error of the first change that failed. The open files may be incomplete after it. */
@@ -96,15 +104,8 @@ export class BackupWriter implements BackupFolder {
       fileBytesMax,
       change: (run) => this.#change(run),
       create: (flush) => this.#create(flush),
-      seal: (file, trailer) => {
-        const sealed = file.seal({ ...trailer, clusterId })
-        this.#open.delete(file)
-        this.#usable.set(sealed.sha256, true)
-        const damage = this.#damage.get(sealed.sha256)
-        if (damage !== undefined) this.#damage.set(sealed.sha256, { ...damage, isRepaired: true })
-        this.#sealedBytes += sealed.sizeBytes
-        return sealed
-      },
+      seal: (file, trailer) => this.#seal(file, { ...trailer, clusterId }),
+      checkPresent: (file) => this.#checkPresent(file),
       discard: (file) => {
         this.#open.delete(file)
         file.discard()
@@ -113,6 +114,7 @@ export class BackupWriter implements BackupFolder {
     this.#inventory = takeInventory(this, clusterId, (shard, before, file) => {
       this.#storedOf(shard).add(before, file)
     })
+    if (bucketOf(disk) !== undefined) this.#sequence = this.#inventory.sequence + 1
     this.#change(() => this.#prepare(this.#inventory.catalog))
   }
 
@@ -159,19 +161,23 @@ export class BackupWriter implements BackupFolder {
   publish(contents: BackupContents): Backup {
     return this.#change(() => {
       const { disk, folder } = this
-      const id = backupId(sequenceOf(backupIds(this).at(-1) ?? '0') + 1, contents.timeMs)
+      const sequence = this.#sequence ?? sequenceOf(backupIds(this).at(-1) ?? '0') + 1
+      const listed = listBucket(this)
+      const id = freeId(sequence, contents.timeMs, listed)
       const path = manifestPath(this, id)
       const bytes = encodeManifest({ ...contents, id, clusterId: this.#options.clusterId })
       // Never publish a manifest that cannot be read back, or one whose files were removed during the run.
-      const { shards } = decodeManifest(bytes, path)
-      for (const file of shards.flatMap(filesOf)) checkPresent(this, file)
+      const files = decodeManifest(bytes, path).shards.flatMap(filesOf)
+      if (listed === undefined) for (const file of files) checkPresent(this, file)
+      else this.#checkShared(listed, id, files)
       disk.syncFolderSync(`${folder}/${dataName}`)
       const temporary = this.#temporaryPath()
       writeNewFileSync(disk, temporary, bytes)
       this.#checkLock()
       disk.renameSync(temporary, path)
       disk.syncFolderSync(`${folder}/${manifestsName}`)
-      this.#writeCatalog(presentIds(this))
+      this.#confirmInBucket(id, files)
+      this.#writeCatalog(() => presentIds(this))
       return readBackup(this, id)
     })
   }
@@ -182,9 +188,11 @@ export class BackupWriter implements BackupFolder {
     if (!Number.isSafeInteger(amount) || amount < 1) throw new Error(`cannot keep ${amount}`)
     const { disk, folder } = this
     const checkLock = (): void => this.#checkLock()
-    const writeCatalog = (backups: readonly string[]): void => this.#writeCatalog(backups)
+    const unlist = (ids: ReadonlySet<string>): void =>
+      this.#writeCatalog(() => presentIds(this).filter((id) => !ids.has(id)))
+    const { clusterId } = this.#options
     this.#usable.clear()
-    return this.#change(() => prune({ disk, folder, checkLock, writeCatalog }, keep))
+    return this.#change(() => prune({ disk, folder, clusterId, checkLock, unlist }, keep))
   }
 
   /**
@@ -209,6 +217,11 @@ export class BackupWriter implements BackupFolder {
 
   #prepare(catalog: Catalog | undefined): void {
     const { disk, folder } = this
+    const isMarkDue = catalog !== undefined && !catalog.hasJournal && this.#hasJournal()
+    if (bucketOf(disk) !== undefined) {
+      if (catalog === undefined || isMarkDue) this.#writeCatalog(() => backupIds(this))
+      return
+    }
     if (!disk.existsSync(folder)) disk.makeFolderSync(folder)
     // Free the space of unfinished files first, because the disk may be full.
     const temporary = `${folder}/${temporaryName}`
@@ -218,13 +231,62 @@ export class BackupWriter implements BackupFolder {
       disk.syncFolderSync(folderOf(folder) || '.')
       const ids = presentIds(this)
       if (ids.length > 0) disk.syncFolderSync(`${folder}/${manifestsName}`)
-      this.#writeCatalog(ids)
-    } else if (!catalog.hasJournal && this.#hasJournal()) this.#writeCatalog(catalog.backups)
+      this.#writeCatalog(() => ids)
+    } else if (isMarkDue) this.#writeCatalog(() => catalog.backups)
     else disk.syncFolderSync(folder)
     for (const name of [dataName, manifestsName, temporaryName]) {
       if (!disk.existsSync(`${folder}/${name}`)) disk.makeFolderSync(`${folder}/${name}`)
     }
     disk.syncFolderSync(folder)
+  }
+
+  /** Throws unless the backup `id` is safe from the other runs that share the bucket. */
+  #checkShared({ manifests, data }: BucketContents, id: string, files: readonly DataFile[]): void {
+    const storedAtMs = manifests.objects.find(({ name }) => name === id)?.storedAtMs
+    const overtaker = overtakerOf(manifests, id, storedAtMs ?? manifests.nowMs)
+    if (overtaker !== undefined) {
+      const detail = `another run stored ${overtaker.name} more than a day ago, and may have removed files that this run needs; run the command again`
+      throw new QuorateError('QUORATE_BACKUP_INCOMPLETE', detail)
+    }
+    for (const file of files) {
+      const error = data.damageOf(file)
+      if (error !== undefined) throw error
+    }
+    this.#currentCatalog()
+  }
+
+  /** Checks a published backup again, because the run may have paused before its manifest arrived, and withdraws it. */
+  #confirmInBucket(id: string, files: readonly DataFile[]): void {
+    const listed = listBucket(this)
+    if (listed === undefined) return
+    this.#sequence = sequenceOf(id) + 1
+    try {
+      this.#checkShared(listed, id, files)
+    } catch (error) {
+      if (error instanceof BucketError) throw error
+      this.disk.removeSync(manifestPath(this, id))
+      this.disk.syncFolderSync(`${this.folder}/${manifestsName}`)
+      throw error
+    }
+  }
+
+  #seal(file: NewFile, trailer: Trailer): DataFile {
+    const sealed = file.seal({ ...trailer, sequence: this.#sequence })
+    this.#open.delete(file)
+    this.#usable.set(sealed.sha256, true)
+    const damage = this.#damage.get(sealed.sha256)
+    if (damage !== undefined) this.#damage.set(sealed.sha256, { ...damage, isRepaired: true })
+    this.#sealedBytes += sealed.sizeBytes
+    return sealed
+  }
+
+  #checkPresent(file: DataFile): void {
+    const { listedData } = this.#inventory
+    if (listedData === undefined) checkPresent(this, file)
+    else if (this.#usable.get(file.sha256) !== true) {
+      const error = listedData.damageOf(file)
+      if (error !== undefined) throw error
+    }
   }
 
   #change<Result>(run: () => Result): Result {
@@ -265,31 +327,43 @@ export class BackupWriter implements BackupFolder {
   #isUsable(file: DataFile): boolean {
     const known = this.#usable.get(file.sha256)
     if (known !== undefined) return known
-    const error = orDamage(() => checkContent(this, file)) ?? undefined
+    const { listedData } = this.#inventory
+    const error = listedData
+      ? listedData.damageOf(file)
+      : (orDamage(() => checkContent(this, file)) ?? undefined)
     if (error !== undefined) this.#damage.set(file.sha256, { error, isRepaired: false })
     this.#usable.set(file.sha256, error === undefined)
     return error === undefined
   }
 
-  #writeCatalog(backups: readonly string[]): void {
-    this.#checkLock()
+  /** A concurrent run in a bucket can outdate the catalog while it is written, so the result is checked afterwards. */
+  #writeCatalog(currentIds: () => readonly string[]): void {
     const { clusterId } = this.#options
-    const write = (hasJournal: boolean): void =>
-      replaceFileSync(
-        this.disk,
-        catalogPath(this),
-        encodeCatalog({ clusterId, backups, hasJournal }),
-      )
-    const hasJournal = this.#hasJournal()
-    write(hasJournal)
-    // A bucket has no lock, so this write may have replaced the catalog of a run that has just begun a journal.
-    if (!hasJournal && this.#hasJournal()) write(true)
+    let written: Uint8Array = new Uint8Array()
+    for (let writes = 0; writes < catalogWritesMax; writes += 1) {
+      const bytes = encodeCatalog({
+        clusterId,
+        backups: currentIds(),
+        hasJournal: this.#hasJournal(),
+      })
+      if (Buffer.compare(bytes, written) === 0) return
+      this.#checkLock()
+      replaceFileSync(this.disk, catalogPath(this), bytes)
+      written = bytes
+    }
+  }
+
+  /** Reads the catalog again, and checks its owner, because the first runs of two clusters may both find a bucket empty. */
+  #currentCatalog(): Catalog | undefined {
+    const catalog = readCatalog(this)
+    if (catalog instanceof DamagedFileError) return undefined
+    checkOwner(this, catalog.clusterId, this.#options.clusterId)
+    return catalog
   }
 
   #hasJournal(): boolean {
-    if (this.#options.hasJournal || this.#inventory.catalog?.hasJournal) return true
-    const catalog = readCatalog(this)
-    if (!(catalog instanceof DamagedFileError) && catalog.hasJournal) return true
+    const sources = [this.#currentCatalog(), this.#inventory.catalog, this.#options]
+    if (sources.some((source) => source?.hasJournal)) return true
     return namesIn(this, `${this.folder}/${journalName}`).length > 0
   }
 
@@ -300,4 +374,11 @@ export class BackupWriter implements BackupFolder {
   #lostLock(): QuorateError {
     return new QuorateError('QUORATE_BACKUP_IN_USE', `it has taken over the lock of ${this.folder}`)
   }
+}
+
+/** Returns the id for a new backup. Two runs in a bucket get the same one if their cuts lie in the same second. */
+function freeId(sequence: number, timeMs: number, listed: BucketContents | undefined): string {
+  const id = backupId(sequence, timeMs)
+  const isTaken = listed?.manifests.objects.some(({ name }) => name === id)
+  return isTaken ? freeId(sequence + 1, timeMs, listed) : id
 }

@@ -68,8 +68,8 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     patches: [
       // The line that follows, which syncs the directory of the data files, becomes the body of the function.
       inWriter(
-        'flatMap(filesOf)) checkPresent(this, file)\n',
-        'flatMap(filesOf)) checkPresent(this, file)\nconst syncData = () =>\n',
+        'else this.#checkShared(listed, id, files)\n',
+        'else this.#checkShared(listed, id, files)\nconst syncData = () =>\n',
       ),
       inWriter(
         'disk.renameSync(temporary, path)\n',
