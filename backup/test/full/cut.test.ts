@@ -132,6 +132,23 @@ test('a leader that no quorum confirms gives no cut', () => {
   )
 })
 
+test('node heartbeats confirm no leader whose quorum has not answered them', () => {
+  cluster = TestCluster.ready('stale', 3)
+  client = cluster.client('n1')
+  client.create('pairs', { partitions: 90, replicas: 2 })
+  cluster.pass(25_000)
+  const states: { replicas: { node: string }[] }[] = client.call(
+    'describe',
+    'pairs',
+  ).partitionStates
+  const cutOff = states.filter(({ replicas }) => replicas.every(({ node }) => node !== 'n1'))
+  cluster.network.stall('n2', 'n3', 3000)
+  cluster.network.stall('n3', 'n2', 3000)
+  expect(obstacleOf(askCut())).toContain(
+    `was not confirmed by a quorum, and ${cutOff.length - 1} more partitions are not ready`,
+  )
+})
+
 test('a topic that is created or deleted during the attempt gives no cut', () => {
   begin('topics')
   const other = cluster.client('n3')

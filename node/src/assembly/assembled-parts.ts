@@ -234,6 +234,7 @@ export class AssembledParts implements NodeParts {
         clusterTimeMs: () => this.leadership.clocks.wallMs(),
         earliestTimeMs: () => this.leadership.clocks.earliestMs(),
       },
+      beat: () => this.liveness.beat(),
       host: this.environment.host,
       probe: this.probe,
       level: this.level,

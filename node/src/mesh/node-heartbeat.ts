@@ -3,7 +3,7 @@
 //
 //   node-heartbeat, node-heartbeat-reply
 //         = boot id uint32 | sequence uint64 | version uint64 | known boot id uint32 | known version uint64
-//           | backlog ms uint32 | flags uint8 (1 has an update) | [ update ]
+//           | known sequence uint64 | backlog ms uint32 | flags uint8 (1 has an update) | [ update ]
 //   update = after uint64 | { claim }*
 //   claim = topic uint64 | partition uint32 | follower uint64 | term uint64 | boot id uint32
 import type { ReplicaId } from '@quorate/raft'
@@ -39,13 +39,15 @@ export interface NodeHeartbeat {
   /** The boot id and the version of the receiver's list that the sender has. Both are 0 if it has none. */
   readonly knownBootId: number
   readonly knownVersion: number
+  /** The `sequence` of the latest message that the sender has received from the process `knownBootId`, or 0. */
+  readonly knownSequence: number
   /** How long messages have recently waited for the sender's actors. */
   readonly backlogMs: number
   /** Brings the receiver's copy of the list to `version`. It is left out once the receiver has reported to have that. */
   readonly update: ClaimsUpdate | undefined
 }
 
-const fixedBytes = 37
+const fixedBytes = 45
 const updateBytes = 8
 const claimBytes = 32
 
@@ -63,8 +65,9 @@ export function writeNodeHeartbeat(writer: FrameWriter, message: NodeHeartbeat):
   writer.uint64(at + 12, message.version)
   writer.view.setUint32(at + 20, message.knownBootId)
   writer.uint64(at + 24, message.knownVersion)
-  writer.view.setUint32(at + 32, message.backlogMs)
-  writer.view.setUint8(at + 36, message.update === undefined ? 0 : 1)
+  writer.uint64(at + 32, message.knownSequence)
+  writer.view.setUint32(at + 40, message.backlogMs)
+  writer.view.setUint8(at + 44, message.update === undefined ? 0 : 1)
   if (message.update === undefined) return
   writer.uint64(writer.head(updateBytes), message.update.after)
   for (const { shard, follower, term, session } of message.update.claims) {
@@ -81,7 +84,7 @@ export function writeNodeHeartbeat(writer: FrameWriter, message: NodeHeartbeat):
 export function readNodeHeartbeat(reader: FrameReader, kind: number): NodeHeartbeat | undefined {
   if (kind !== ItemKind.nodeHeartbeat && kind !== ItemKind.nodeHeartbeatReply) return undefined
   const at = reader.head(fixedBytes)
-  const flags = reader.view.getUint8(at + 36)
+  const flags = reader.view.getUint8(at + 44)
   if (flags > 1) throw damaged('unknown flags')
   return {
     type: kind === ItemKind.nodeHeartbeat ? 'node-heartbeat' : 'node-heartbeat-reply',
@@ -90,7 +93,8 @@ export function readNodeHeartbeat(reader: FrameReader, kind: number): NodeHeartb
     version: reader.uint64(at + 12),
     knownBootId: reader.view.getUint32(at + 20),
     knownVersion: reader.uint64(at + 24),
-    backlogMs: reader.view.getUint32(at + 32),
+    knownSequence: reader.uint64(at + 32),
+    backlogMs: reader.view.getUint32(at + 40),
     update: flags === 1 ? readUpdate(reader) : undefined,
   }
 }

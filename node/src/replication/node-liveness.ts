@@ -150,7 +150,6 @@ export class NodeLiveness {
   }
 
   #tick(): void {
-    const { isEnabled, send } = this.#options
     const { leading, following } = this.#watches
     this.#noticePause()
     this.#measureBacklog()
@@ -162,10 +161,21 @@ export class NodeLiveness {
         else watch.check()
       }
     }
-    if (!isEnabled()) return
-    for (const [node, watch] of leading) {
+    this.beat()
+  }
+
+  /**
+   * Sends a heartbeat to each peer that follows a leader of this node. Returns a number that is below the sequence
+   * numbers of these heartbeats, and not below that of any earlier one.
+   */
+  beat(): number {
+    const { isEnabled, send } = this.#options
+    const before = this.#counter
+    if (!isEnabled()) return before
+    for (const [node, watch] of this.#watches.leading) {
       watch.expectReply()
       send(node, watch.nextMessage())
     }
+    return before
   }
 }

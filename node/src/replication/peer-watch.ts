@@ -63,6 +63,8 @@ export class PeerWatch {
   readonly #peerClaims = new PeerClaimList()
   /** The sequence number of the peer's latest message. */
   #sequence = 0
+  /** The sequence number of the message of this process that the peer's latest message has answered, or 0. */
+  #answered = 0
   /** The keys of the claims that were added since the claims were last matched. */
   readonly #added = new Set<string>()
   #heardMs = Number.NEGATIVE_INFINITY
@@ -86,6 +88,12 @@ export class PeerWatch {
   /** When the latest message arrived. It has renewed every claim whose status is `vouched`. */
   get heardMs(): number {
     return this.#heardMs
+  }
+
+  /** Returns true if the peer has vouched for the claim in its answer to a message with a number above `sequence`. */
+  isVouchedAfter(claim: OwnClaim, sequence: number): boolean {
+    const tracked = this.#own.get(claimKey(claim))
+    return this.#answered > sequence && tracked?.claim === claim && tracked.status === 'vouched'
   }
 
   get isUnused(): boolean {
@@ -130,6 +138,7 @@ export class PeerWatch {
       version: this.#listed.version,
       knownBootId: this.#peerClaims.bootId,
       knownVersion: this.#peerClaims.version,
+      knownSequence: this.#sequence,
       backlogMs: Math.round(this.#context.backlogMs()),
       // A silent peer gets the list only after it has answered, so that a dead node costs no work for each shard.
       update: this.#state === 'silent' ? undefined : this.#listed.update(),
@@ -142,7 +151,9 @@ export class PeerWatch {
     const isSameProcess = message.bootId === this.#peerClaims.bootId
     if (isSameProcess && message.sequence <= this.#sequence) return false
     this.#sequence = message.sequence
-    this.#listed.acknowledged(message.knownBootId === bootId ? message.knownVersion : 0)
+    const knowsThisProcess = message.knownBootId === bootId
+    this.#answered = knowsThisProcess ? message.knownSequence : 0
+    this.#listed.acknowledged(knowsThisProcess ? message.knownVersion : 0)
     const changed = this.#peerClaims.follow(message)
     const keys =
       changed === 'all' || this.#state === 'silent'

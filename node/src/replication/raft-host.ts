@@ -227,6 +227,11 @@ export class RaftHost {
     return this.#defect
   }
 
+  /** See `ReplicaClaims.isConfirmedAfter`. It may be called outside the replica's actor. */
+  isConfirmedAfter(term: number, sequence: number): boolean {
+    return this.#defect === undefined && this.#claims.isConfirmedAfter(term, sequence)
+  }
+
   inspect(): ReturnType<typeof inspectRaft> {
     return this.#claims.withContact(inspectRaft(this.#raft))
   }

@@ -69,6 +69,24 @@ export class ReplicaClaims {
     return { ...inspection, progress }
   }
 
+  /**
+   * Returns true if this replica leads in `term`, and a quorum still followed it when their nodes answered a heartbeat
+   * with a number above `sequence`. Like a ReadIndex round, that proves that it had no successor when the heartbeat was sent.
+   */
+  isConfirmedAfter(term: number, sequence: number): boolean {
+    const { raft } = this.#options
+    if (raft.leadership === undefined || raft.term !== term || this.#ended) return false
+    const { incoming, outgoing = incoming } = raft.leadership.quorums
+    return [incoming, outgoing].every(({ peers, hasSelf }) => {
+      const following = peers.filter(({ id, isVouched }) => {
+        const held = this.#claims.get(id)
+        return isVouched && held?.watch.isVouchedAfter(held.claim, sequence)
+      })
+      const self = hasSelf ? 1 : 0
+      return 2 * (following.length + self) > peers.length + self
+    })
+  }
+
   #add(peer: ReplicaId): void {
     const { raft, shard, nodes, liveness, isActive, tell } = this.#options
     if (liveness === undefined) return

@@ -289,6 +289,7 @@ test('a node heartbeat comes back as it was, with or without its claims', () => 
         version: 5,
         knownBootId: 8,
         knownVersion: 3,
+        knownSequence: 2 ** 39,
       }
       const writer = new FrameWriter()
       writeNodeHeartbeat(writer, { type, ...numbers, update })

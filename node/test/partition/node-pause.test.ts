@@ -8,10 +8,10 @@ import { type LeaderRow, NodePause, notConfirmed } from '../../src/partition/cut
 function cut(count: number, answerMs: (partition: number) => number) {
   const simulation = new Simulation('pause')
   const host = simulation.host('n1')
-  const pause = new NodePause(host)
+  const pause = new NodePause(host, () => 0)
   let [asking, askingMax] = [0, 0]
   for (let partition = 0; partition < count; partition += 1) {
-    const confirm: CutService['confirm'] = (_term, done) => {
+    const confirm: CutService['confirm'] = (_term, _sequence, done) => {
       asking += 1
       askingMax = Math.max(askingMax, asking)
       const answer = (): void => {

@@ -1,4 +1,4 @@
-// Which claims a node heartbeat renews if messages are lost, repeated or reordered. These are invariants 3 and 4 of
+// Which claims a node heartbeat renews if messages are lost, repeated or reordered. These are invariants 3, 4 and 6 of
 // replication/README.md.
 import { noProbe } from '@quorate/actors'
 import { Simulation } from '@quorate/actors/testing'
@@ -31,10 +31,12 @@ function nodeProcess(side: WatchSide, bootId = 1) {
           claim.status = status
         },
         end: (): void => watch.remove(claim),
+        isVouchedAfter: (sequence: number): boolean => watch.isVouchedAfter(claim, sequence),
       }
       const watch = liveness.add(side, 'peer', claim)
       return claim
     },
+    beat: (): number => liveness.beat(),
     heartbeat(): NodeHeartbeat {
       simulation.runUntilTrue(() => outbox.length > 0, simulation.nowMs + 1000)
       return outbox.pop()!
@@ -107,4 +109,37 @@ test('a reply vouches only for followers whose leader its heartbeat has listed',
   expect(late.status).toBe('withdrawn')
   leading.receive(following.receive(leading.heartbeat()))
   expect(late.status).toBe('vouched')
+})
+
+test('only the reply to a later heartbeat confirms a leader', () => {
+  const { leading, following, leader } = vouching()
+  const lateReply = following.receive(leading.heartbeat())
+  const sequence = leading.beat()
+  const heartbeat = leading.heartbeat()
+  leading.receive(lateReply)
+  expect(leader.isVouchedAfter(sequence)).toBe(false)
+  leading.receive(following.receive(heartbeat))
+  expect(leader.isVouchedAfter(sequence)).toBe(true)
+})
+
+test('a reply confirms no leader whose follower has left its term', () => {
+  const { leading, following, leader, follower } = vouching()
+  const sequence = leading.beat()
+  follower.end()
+  following.claim(0, 2)
+  leading.receive(following.receive(leading.heartbeat()))
+  expect(leader.isVouchedAfter(sequence)).toBe(false)
+})
+
+test('a reply to an earlier process of the node confirms no leader', () => {
+  const { leading, following } = vouching()
+  for (let beats = 0; beats < 10; beats += 1) leading.beat()
+  // The heartbeat asks for the follower's whole list, so that the next process can read the reply.
+  const lateReply = following.receive({ ...leading.heartbeat(), knownVersion: 0 })
+  const restarted = nodeProcess('leading', 2)
+  const leader = restarted.claim(0)
+  const sequence = restarted.beat()
+  restarted.receive(lateReply)
+  expect(leader.status).toBe('vouched')
+  expect(leader.isVouchedAfter(sequence)).toBe(false)
 })

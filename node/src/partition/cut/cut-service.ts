@@ -58,9 +58,17 @@ export class CutService implements LeaderService {
     })
   }
 
-  /** Finds out whether this replica was the only leader until now, and has led in `term` all the time. */
-  confirm(term: number, done: (isConfirmed: boolean) => void): void {
+  /**
+   * Finds out whether this replica was the only leader until its pause ended, and has led in `term` all the time.
+   * `sequence` is what `NodeLiveness.beat` returned after the pause. If a quorum has answered those heartbeats already,
+   * `done` is called synchronously, and a resting shard is not woken.
+   */
+  confirm(term: number, sequence: number, done: (isConfirmed: boolean) => void): void {
     const { host, runLater } = this.#leadership
+    if (!this.#isClosed && host.isConfirmedAfter(term, sequence)) {
+      done(true)
+      return
+    }
     runLater(() => {
       if (this.#isClosed || host.term !== term) done(false)
       else this.#readIndex(done)

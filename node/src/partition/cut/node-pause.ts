@@ -55,10 +55,13 @@ export class NodePause {
   /** The leaders on this node. Each adds itself when it is elected, and removes itself when its leadership ends. */
   readonly leaders = new Set<CutService>()
   readonly #host: Pick<Host, 'setTimer'>
+  readonly #beat: () => number
   #pause: Pause | undefined
 
-  constructor(host: Pick<Host, 'setTimer'>) {
+  /** `beat` is `NodeLiveness.beat`. */
+  constructor(host: Pick<Host, 'setTimer'>, beat: () => number) {
     this.#host = host
+    this.#beat = beat
   }
 
   /** Stops applying entries at every leader. Returns false, and does nothing, while another pause is in effect. */
@@ -92,8 +95,12 @@ export class NodePause {
     this.#confirm(pause, done)
   }
 
-  /** Waits for the confirmations, but not for so long that one stuck leader would cost the node its whole reply. */
+  /**
+   * Waits for the confirmations, but not for so long that one stuck leader would cost the node its whole reply. The
+   * first few leaders ask their own quorums. Meanwhile the peers answer a node heartbeat, which usually confirms all others.
+   */
   #confirm({ leaders }: Pause, done: (rows: LeaderRow[]) => void): void {
+    const sequence = this.#beat()
     const confirmed = new Set<CutService>()
     let isReported = false
     const report = (): void => {
@@ -107,12 +114,12 @@ export class NodePause {
     let [started, answered, allowed] = [0, 0, confirmationsMax]
     let isStarting = false
     const startMore = (): void => {
-      // A leader whose actor has stopped answers synchronously, which must not deepen the stack.
+      // A leader may answer synchronously, which must not deepen the stack.
       if (isStarting) return
       isStarting = true
       while (!isReported && started < waiting.length && started - answered < allowed) {
         const { leader, term } = waiting[started++] ?? outOfBounds()
-        leader.confirm(term, (isConfirmed) => {
+        leader.confirm(term, sequence, (isConfirmed) => {
           if (isConfirmed) confirmed.add(leader)
           answered += 1
           startMore()

@@ -56,9 +56,11 @@ export function createSharedServices(
   dependencies: GroupsDependencies &
     Pick<SharedServices, 'decoder' | 'held' | 'memory' | 'moves'> & {
       readonly evictionLimits?: Partial<EvictionLimits> | undefined
+      /** This is `NodeLiveness.beat`. Without it, each leader asks its own quorum to confirm a cut. */
+      readonly beat?: () => number
     },
 ): SharedServices {
-  const { host, event, metadata, held, moves } = dependencies
+  const { host, event, metadata, held, moves, beat = () => Number.POSITIVE_INFINITY } = dependencies
   const groups = new NodeGroups(dependencies)
   groups.counts.windowBytesMax = dependencies.memory.windowBytes
   // Just after a start, assume that every group has members. Otherwise, after weeks of downtime, retention
@@ -81,7 +83,7 @@ export function createSharedServices(
     held,
     checks: new NodeChecks({ host, event, topicOf: (id) => metadata().topicById(id)?.name }),
     kafka: { coordinator: undefined },
-    pause: new NodePause(host),
+    pause: new NodePause(host, beat),
     pins: new RetentionPins(metadata, mayHaveMembers),
     compaction: new NodeCompaction(),
     degrading: new Degrading(metadata),
