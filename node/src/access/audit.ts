@@ -3,7 +3,7 @@
 // logged one by one, except for those that a program can make as part of its normal work.
 
 import type { Host } from '@quorate/actors'
-import type { AuditActor } from '../api/caller.ts'
+import type { AuditActor, Caller } from '../api/caller.ts'
 import type { EventLog } from '../observe/log.ts'
 
 type SummedEvent = 'audit.login' | 'audit.login-failed' | 'audit.refused'
@@ -46,6 +46,8 @@ export class Audit {
   /** The records of the current period, each with the number of repetitions that have not been logged. */
   readonly #seen = new Map<SummedEvent, Map<string, { fields: Fields; repeated: number }>>()
   readonly #merged = new Map<string, MergedChanges>()
+  /** For each connection, the monotonic time at which each record of `continuedChange` was last logged. */
+  readonly #continuedMs = new WeakMap<Caller, Map<string, number>>()
 
   constructor(log: EventLog, host: Pick<Host, 'monotonicMs' | 'setTimer'>) {
     this.#log = log
@@ -74,6 +76,20 @@ export class Audit {
   change(actor: AuditActor, verb: string, resource: string, outcome: string): void {
     const shortened = resource.slice(0, changeLengthMax)
     this.#log.info('audit.change', { ...fieldsOf(actor), verb, resource: shortened, outcome })
+  }
+
+  /**
+   * Logs a step of an activity that goes on, such as a backup. A connection gets at most one record a minute for each
+   * resource and outcome. Clients must not be able to choose `resource`, because each value is remembered.
+   */
+  continuedChange(caller: Caller, verb: string, resource: string, outcome: string): void {
+    const loggedMs = this.#continuedMs.get(caller) ?? new Map<string, number>()
+    this.#continuedMs.set(caller, loggedMs)
+    const key = JSON.stringify([caller.login?.user, resource, outcome])
+    const nowMs = this.#host.monotonicMs()
+    if (nowMs - (loggedMs.get(key) ?? Number.NEGATIVE_INFINITY) < periodMs) return
+    loggedMs.set(key, nowMs)
+    this.change(caller, verb, resource, outcome)
   }
 
   /**

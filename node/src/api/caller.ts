@@ -38,8 +38,6 @@ export interface Caller {
   readonly isShared?: boolean
   /** The size of the largest reply that can reach the caller, if something other than this node limits it. */
   readonly replyBytesMax?: number | undefined
-  /** The monotonic time at which the audit log last recorded that this connection copies a backup. */
-  backupAuditedMs?: number | undefined
   /**
    * True once the connection has closed. Requests that have already arrived are still carried out and answered,
    * because a reply may reach the requester over another connection.
@@ -61,7 +59,6 @@ export class ConnectedCaller implements Caller {
   login: Login | undefined
   clientLevel: number | undefined
   replyBytesMax: number | undefined
-  backupAuditedMs: number | undefined
   readonly door: DoorKind
   readonly connection: number
   readonly peer: string

@@ -173,6 +173,9 @@ function* authorizeReader<Each extends Verb>(
   return { ...request, respond }
 }
 
+/** A continuous backup repeats these requests every few seconds. */
+const continuedVerbs: ReadonlySet<Verb> = new Set(['backup-logs', 'backup-cut'])
+
 /** Returns the call with a reply that writes the audit record, if the request is a change. */
 function audited<Each extends Verb>({ guard }: NodeContext, call: ApiCall<Each>): ApiCall<Each> {
   const { caller, verb } = call
@@ -183,7 +186,10 @@ function audited<Each extends Verb>({ guard }: NodeContext, call: ApiCall<Each>)
   const record = (outcome: string): void => {
     // The change may have added the first user or removed the last one. A refusal has its own record.
     const isAudited = (wasChecked || guard.auditsRights(caller)) && outcome !== 'QUORATE_PERMISSION'
-    if (isAudited && !isAnswered) guard.audit.change(caller, verb, resource, outcome)
+    if (isAudited && !isAnswered) {
+      if (continuedVerbs.has(verb)) guard.audit.continuedChange(caller, verb, resource, outcome)
+      else guard.audit.change(caller, verb, resource, outcome)
+    }
     isAnswered = true
   }
   return {

@@ -11,24 +11,13 @@ import { nodeAddresses } from '../common/leaders.ts'
 import { synchronize } from '../common/metadata.ts'
 import { firstWithinInSteps, pageStart } from '../common/page.ts'
 
-type Context = Needs<
-  'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'backupSource' | 'shares'
->
+type Context = Needs<'guard' | 'cluster' | 'metadata' | 'metadataLog' | 'backupSource' | 'shares'>
 type TopicLogs = BackupLogsReply['topics'][number]
 
-/** A connection that goes on copying is audited again after this time. */
-const auditIntervalMs = 60_000
-
-/**
- * Audits that the caller copies from this node, before anything is read. A backup makes thousands of requests, so only
- * the first of a connection in each interval leaves an event.
- */
-function auditCopy({ guard, host }: Context, { caller, verb }: AnyRequest): void {
-  const nowMs = host.monotonicMs()
-  const lastMs = caller.backupAuditedMs ?? Number.NEGATIVE_INFINITY
-  if (!guard.auditsRights(caller) || nowMs - lastMs < auditIntervalMs) return
-  caller.backupAuditedMs = nowMs
-  guard.audit.change(caller, verb, 'backup, copy from this node', 'done')
+/** Audits that the caller copies from this node, before anything is read. */
+function auditCopy({ guard }: Context, { caller, verb }: AnyRequest): void {
+  if (guard.auditsRights(caller))
+    guard.audit.continuedChange(caller, verb, 'backup, copy from this node', 'done')
 }
 
 function* handleLogs(
@@ -37,8 +26,6 @@ function* handleLogs(
 ): ReplyTask<'backup-logs'> {
   // The dispatcher audits the first page, as a change.
   if (request.body.after !== undefined) auditCopy(context, request)
-  else if (context.guard.auditsRights(request.caller))
-    request.caller.backupAuditedMs = context.host.monotonicMs()
   const [afterId = -1] = pageStart(request.body, 1) ?? []
   // The command concludes from a missing topic that it was deleted, so the list must be up to date.
   yield* synchronize(context)

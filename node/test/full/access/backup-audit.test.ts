@@ -26,3 +26,27 @@ test.each([
     expect(read()).toBe(3)
   },
 )
+
+test.each(['backup-logs', 'backup-cut'] as const)(
+  'a connection that repeats %s every five seconds is audited once a minute',
+  (verb) => {
+    const rig = new RightsRig(1).lock()
+    const user = rig.as(['backup cluster'])
+    for (let round = 0; round < 30; round += 1) {
+      expect(user.code(verb, {})).toBe('ok')
+      rig.cluster.pass(5000)
+    }
+    expect(rig.audit('change', user, verb)).toHaveLength(3)
+  },
+)
+
+test('a cut is audited although a failed or a different one was audited just before', () => {
+  const rig = new RightsRig(1).lock()
+  const user = rig.as(['backup cluster'])
+  for (const body of [{ pauseMs: 1 }, {}, { partial: true }, {}]) user.code('backup-cut', body)
+  expect(rig.audit('change', user, 'backup-cut')).toMatchObject([
+    { resource: 'backup, cut', outcome: 'QUORATE_INVALID_REQUEST' },
+    { resource: 'backup, cut', outcome: 'done' },
+    { resource: 'backup, cut, partial', outcome: 'done' },
+  ])
+})
