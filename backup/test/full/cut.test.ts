@@ -1,8 +1,9 @@
 // The cut of an online backup, on simulated nodes with slow and broken links.
 
 import { limits } from '@quorate/node/limits/limits'
+import { SnapshotPacer } from '@quorate/node/replication/snapshot-pacer'
 import { maxPayloadBytes } from '@quorate/protocol'
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, test, vi } from 'vitest'
 import { jsonBytes } from '../../../node/test/handlers/fake-node.ts'
 import type { Pending, TestClient } from '../../../node/test/node/client.ts'
 import { TestCluster } from '../../../node/test/node/cluster.ts'
@@ -197,6 +198,28 @@ test('no cut contains a record without the one that was acknowledged before it w
     const [, near, far] = indexes(cut)
     expect([0, 1]).toContain(near! - nearStart! - (far! - farStart!))
   }
+})
+
+test('ten minutes of a continuous backup leave nothing in the logs of the nodes', () => {
+  begin('continuous')
+  cluster.pass(30_000)
+  const logged = (): number[] => cluster.names.map((name) => cluster.node(name).records.length)
+  const before = logged()
+  for (let round = 1; round <= 120; round += 1) {
+    client.call('backup-logs', undefined)
+    const { timeMs } = client.call('backup-cut', undefined)
+    if (round % 12 === 0) client.call('backup-done', undefined, { timeMs })
+    cluster.pass(5000)
+  }
+  expect(logged()).toEqual(before)
+})
+
+test('what a backup reads counts against its limit during a repair', () => {
+  begin('counted')
+  fill(client, 'near', 20)
+  const counted = vi.spyOn(SnapshotPacer.prototype, 'backupSent').mock
+  const { readBytes } = takeBackup(cluster)
+  expect(counted.calls.reduce((sum, [bytes]) => sum + bytes, 0)).toBeGreaterThanOrEqual(readBytes)
 })
 
 test('the replies of a cut fit into one message in the largest cluster', () => {

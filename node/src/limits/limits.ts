@@ -232,7 +232,8 @@ export const limitTable = {
     value: 32 * mib,
     unit: 'bytes',
     error: 'none',
-    about: 'Snapshot and repair data that a node sends per second, summed over all peers.',
+    about:
+      'Snapshot and repair data that a node sends per second, summed over all peers. While it sends such data, backups get a quarter of this rate.',
   },
   repairBytesMax: {
     value: mib,

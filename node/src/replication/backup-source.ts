@@ -14,12 +14,13 @@ import { encodeEntries } from './repair-codec.ts'
 import type { SnapshotPacer } from './snapshot-pacer.ts'
 
 type SourceStorage = Pick<Storage, 'logOf' | 'readCheckpoint'>
+type SourcePacer = Pick<SnapshotPacer, 'admitsBackup' | 'backupSent'>
 
 export class BackupSource {
   readonly #storage: SourceStorage
-  readonly #pacer: Pick<SnapshotPacer, 'admitsBackup'>
+  readonly #pacer: SourcePacer
 
-  constructor(storage: SourceStorage, pacer: Pick<SnapshotPacer, 'admitsBackup'>) {
+  constructor(storage: SourceStorage, pacer: SourcePacer) {
     this.#storage = storage
     this.#pacer = pacer
   }
@@ -43,8 +44,15 @@ export class BackupSource {
     else if (part === 'position') readPoint(log, index, done)
     else if (!this.#pacer.admitsBackup()) {
       done({ error: new QuorateError('QUORATE_OVERLOADED', 'repairs go before backups') })
-    } else if (part === 'state') this.#readState(log, wanted, done)
-    else readEntries(log, wanted, done)
+    } else if (part === 'state') this.#readState(log, wanted, this.#counted(done))
+    else readEntries(log, wanted, this.#counted(done))
+  }
+
+  #counted(done: Respond<Chunks>): Respond<Chunks> {
+    return (outcome) => {
+      if ('value' in outcome) this.#pacer.backupSent(outcome.value.byteLength)
+      done(outcome)
+    }
   }
 
   #readState(log: ShardLog, { index, offset = 0 }: BackupReadRequest, done: Respond<Chunks>): void {

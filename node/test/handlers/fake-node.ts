@@ -81,7 +81,7 @@ export class FakeNode implements NodeContext {
   pause = this.#shared.pause
   backupSource = new BackupSource(
     { logOf: () => undefined, readCheckpoint: () => {} },
-    { admitsBackup: () => true },
+    { admitsBackup: () => true, backupSent: () => {} },
   )
   changes = new ChangeLog('n1-1')
   kafka = { coordinator: undefined }

@@ -203,22 +203,31 @@ describe('a leader that sends snapshots', () => {
   })
 })
 
-test('backups get one piece a second while a repair runs, and never use up its limit', () => {
-  let nowMs = 0
-  const pacer = new SnapshotPacer({ monotonicMs: () => nowMs, wallMs: () => 0 })
-  const piecesIn = (ms: number, isRepairing: boolean): number => {
-    let pieces = 0
-    for (const untilMs = nowMs + ms; nowMs < untilMs; nowMs += 10) {
-      if (isRepairing) expect(pacer.admits(1024)).toBe(true)
-      if (pacer.admitsBackup()) pieces += 1
+test.each([4, 512])(
+  'during a repair, backups in pieces of %i KiB get a quarter of its limit, and never use that limit up',
+  (kibibytes) => {
+    let nowMs = 0
+    const pacer = new SnapshotPacer({ monotonicMs: () => nowMs, wallMs: () => 0 })
+    const askedPerSecond = 2 * limits.snapshotBytesPerSecond
+    /** Returns the bytes per second that backups get, as a share of the limit of repairs. */
+    const shareIn = (seconds: number, isRepairing: boolean): number => {
+      let sent = 0
+      for (const untilMs = nowMs + 1000 * seconds; nowMs < untilMs; nowMs += 125) {
+        if (isRepairing) expect(pacer.admits(1024)).toBe(true)
+        const wanted = sent + askedPerSecond / 8
+        for (; sent < wanted && pacer.admitsBackup(); sent += kibibytes * 1024)
+          pacer.backupSent(kibibytes * 1024)
+      }
+      return sent / seconds / limits.snapshotBytesPerSecond
     }
-    return pieces
-  }
-  expect(piecesIn(1000, false)).toBe(100)
-  expect(piecesIn(5000, true)).toBe(5)
-  piecesIn(1000, false)
-  expect(piecesIn(1000, false)).toBe(100)
-})
+    expect(shareIn(10, false)).toBe(2)
+    // What was sent before the repair is no debt.
+    expect(shareIn(1, true)).toBeGreaterThan(0.25)
+    expect(shareIn(10, true)).toBeCloseTo(0.25, 2)
+    shareIn(1, false)
+    expect(shareIn(1, false)).toBe(2)
+  },
+)
 
 test('a node sends no more of snapshots in a second than its limit, and all peers get some', () => {
   let nowMs = 0
