@@ -40,6 +40,12 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     says: noInstant,
   },
   {
+    name: 'cut-confirmed-by-old-heartbeat',
+    harm: 'a node heartbeat from before the pause confirms a leader that has been replaced',
+    patches: [inPause('const sequence = this.#beat()', 'const sequence = 0')],
+    says: noInstant,
+  },
+  {
     name: 'metadata-before-cut',
     harm: 'a backup has the metadata from before its cut',
     patches: [
