@@ -335,9 +335,11 @@ test('the status names what is on the move and what is missing, the first ones a
     underReplicatedCount: 2,
     levelHeldBy: ['n3'],
     rebalancing: true,
+    lastBackup: { timeMs: Date.UTC(2027, 0, 31, 12), ageMs: 42_000 },
   }
   expect(statusLines(status)).toEqual([
     'cluster c: 1 topic, metadata leader n1 in term 2, level 1',
+    'newest reported restore point: 2027-01-31T12:00:00Z, 42s ago (a continuous backup reports once a minute)',
     '~ the next feature level is waiting for n3 (unreachable, on an older version, or limited by --level-max)',
     '! n2 does not answer',
     '~ n4 is leaving: 2 replicas left',

@@ -215,6 +215,20 @@ groups:
           description: >-
             Check that the scheduled job runs, and read its log. Run `quorate backup create` by hand to see the error.
 
+      # A continuous backup reports its newest restore point once a minute. The rule applies for 7 days after the cluster
+      # last had 8 reports within 15 minutes, so hourly and daily backups never cause it.
+      - alert: QuorateBackupStalled
+        expr: >
+          time() - max by (job, namespace) (quorate_last_backup_seconds) > 300
+          and max by (job, namespace) (max_over_time(changes(quorate_last_backup_seconds[15m])[7d:5m])) >= 8
+        labels:
+          severity: critical
+        annotations:
+          summary: The continuous backup has reported no restore point from the last 5 minutes.
+          description: >-
+            Check that `quorate backup create` is running, and read its log. `quorate cluster status` shows the age of the
+            newest restore point. If you have ended the continuous backup on purpose, silence this alert for 7 days.
+
       # The process
       - alert: QuorateEventLoopDelayed
         expr: histogram_quantile(0.99, rate(quorate_event_loop_delay_seconds_bucket[5m])) > 0.25

@@ -1,4 +1,4 @@
-// The time of the last complete backup, which every node reports as a metric.
+// The time of the last complete backup, which every node reports as a metric and in the status of the cluster.
 import { afterEach, expect, test } from 'vitest'
 import { TestCluster } from '../../../node/test/node/cluster.ts'
 import { restore } from '../restore-rig.ts'
@@ -31,6 +31,16 @@ test('every node reports the last backup, also after a power cut, but a restored
 
   restore(cluster, takeBackup(cluster).backup, 1)
   expect(metricOf('n1')).toBe('0')
+})
+
+test('the status of the cluster has the time and the age of the last backup', () => {
+  cluster = TestCluster.ready('status', 3)
+  const lastBackup = () => cluster.client('n2').call('status', undefined).lastBackup
+  expect(lastBackup()).toBeUndefined()
+  const { timeMs } = takeBackup(cluster).backup.manifest
+  report(timeMs)
+  cluster.pass(90_000)
+  expect(lastBackup()).toEqual({ timeMs, ageMs: expect.closeTo(90_000, -4) })
 })
 
 test('a backup cannot be reported for the future', () => {

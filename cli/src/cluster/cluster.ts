@@ -18,7 +18,7 @@ import { type OutputRow, printResult, printRows } from '../common/output.ts'
 import { missingQuorum } from '../common/quorum.ts'
 import { reducedLines } from '../common/reduced-lines.ts'
 import { outOfDateFindings, refusalsOf, refusalWarnings } from '../common/refusal-warnings.ts'
-import { printable } from '../common/text.ts'
+import { printable, spanText, timeText } from '../common/text.ts'
 import { tlsWarnings } from '../common/tls-warnings.ts'
 import { zoneLines } from '../common/zone-lines.ts'
 import { addMoves, shardText } from './moves.ts'
@@ -178,6 +178,7 @@ export function statusLines(status: ClusterStatus, addresses?: Addresses): strin
   }
   return [
     summary,
+    ...backupLines(status),
     ...heldBack(status),
     ...(status.degraded ? [`! ${degradedText(status.degraded)}`] : []),
     ...refusalWarnings(nodes),
@@ -194,6 +195,14 @@ export function statusLines(status: ClusterStatus, addresses?: Addresses): strin
     ...underReplicated(status),
     ...reducedLines(status),
     ...zoneLines(status),
+  ]
+}
+
+function backupLines({ lastBackup }: ClusterStatus): string[] {
+  if (lastBackup === undefined) return []
+  const { timeMs, ageMs } = lastBackup
+  return [
+    `newest reported restore point: ${timeText(timeMs)}, ${spanText(ageMs)} ago (a continuous backup reports once a minute)`,
   ]
 }
 

@@ -52,6 +52,7 @@ const series = (name: string, instance: string, values: string, labels: Labels =
   values,
   labels,
 })
+const lastBackup = 'quorate_last_backup_seconds'
 const unhandled = (instance: string, group: string, values: string, labels: Labels = {}): Series =>
   series('quorate_group_unhandled_records_total', instance, values, {
     group,
@@ -171,16 +172,42 @@ const cases: Record<string, Case> = {
   },
   'a backup is overdue 26 hours after its cut, even if one node lags': {
     interval: '1h',
-    input: [
-      series('quorate_last_backup_seconds', 'n1', '0 3600 7200x28'),
-      series('quorate_last_backup_seconds', 'n2', '0 3600x29'),
-    ],
+    input: [series(lastBackup, 'n1', '0 3600 7200x28'), series(lastBackup, 'n2', '0 3600x29')],
     firing: { '0h': [], '28h': [], '29h': ['QuorateBackupOverdue'] },
   },
   'a cluster without any backup is overdue after 26 hours, until it has one': {
     interval: '1h',
-    input: [series('quorate_last_backup_seconds', 'n1', `_ _ 0x27 ${30 * 3600}`)],
+    input: [series(lastBackup, 'n1', `_ _ 0x27 ${30 * 3600}`)],
     firing: { '27h': [], '28h': ['QuorateBackupOverdue'], '30h': [] },
+  },
+  'a continuous backup is stalled 5 minutes after its last point, until it reports again': {
+    interval: '1m',
+    input: [
+      series(lastBackup, 'n1', `0+60x20 1200x39 ${61 * 60}+60x10`),
+      series(lastBackup, 'lagging', '0+60x10 600x60'),
+    ],
+    firing: {
+      '20m': [],
+      '25m': [],
+      '26m': ['QuorateBackupStalled'],
+      '60m': ['QuorateBackupStalled'],
+      '61m': [],
+    },
+  },
+  'neither a single backup nor an upgrade ends the alert about a stalled continuous backup': {
+    interval: '1m',
+    input: [
+      series(lastBackup, 'n1', '0+60x20 1200x19 stale'),
+      series(lastBackup, 'n1', '_x41 1200x8 3000x20', upgraded),
+    ],
+    firing: { '45m': ['QuorateBackupStalled'], '52m': [], '60m': ['QuorateBackupStalled'] },
+  },
+  'backups every five minutes, a few by hand and hourly ones are not stalled': {
+    interval: '1m',
+    input: [
+      series(lastBackup, 'n1', '0x4 300x4 600x4 900x4 1200x19 2400+60x4 2640x59 6300x59 9900x20'),
+    ],
+    firing: { '30m': [], '60m': [], '104m': [], '164m': [], '180m': [] },
   },
   'a clock fires if it disagrees with the other nodes or with Prometheus': {
     interval: '1m',
@@ -325,6 +352,28 @@ describe.each(Object.entries(targets))(
         },
       ])
       await runRules(days, target, { alert_rule_test: expected })
+    })
+
+    test('a stalled backup fires for 7 days, and daily backups never do', async () => {
+      const alertname = 'QuorateBackupStalled'
+      const daily = Array.from({ length: 9 }, (_, day) => `${day * 86_400}x1439`).join(' ')
+      const input = [
+        series(lastBackup, 'n1', '0+60x20 1200x12000'),
+        series(lastBackup, 'n2', daily, { job: 'daily' }),
+      ]
+      const { job, namespace } = target('n1')
+      const alert = {
+        exp_labels: { job, namespace, severity: 'critical' },
+        exp_annotations: annotationsOf(alertname, ''),
+      }
+      const expected = Object.entries({ '1d': [alert], '7d': [alert], '8d': [] }).map(
+        ([time, alerts]) => ({ alertname, eval_time: time, exp_alerts: alerts }),
+      )
+      // The series have a sample for each minute, but the rules are evaluated only once a day.
+      await runRules({ interval: '1d', input }, target, {
+        interval: '1m',
+        alert_rule_test: expected,
+      })
     })
   },
 )

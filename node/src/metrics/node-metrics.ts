@@ -125,7 +125,7 @@ export function registerNodeMetrics(metrics: Metrics, sources: MetricSources): v
 function registerBackupMetrics(metrics: Metrics, sources: MetricSources): void {
   metrics.gauge(
     'quorate_last_backup_seconds',
-    'Unix time of the cut of the last complete backup, or 0 if there is none. Take the maximum over the nodes.',
+    'Unix time of the cut of the last complete backup, or 0 if there is none. A continuous backup reports its newest restore point once a minute. Take the maximum over the nodes.',
     () => {
       const { level, lastBackupMs = 0 } = sources.machine.state
       // A node that is still starting may not have applied the entry about the last backup.

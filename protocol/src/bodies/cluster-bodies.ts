@@ -253,6 +253,11 @@ const statusFields = {
     list(inline({ topic: text, replicas: count, replicasBeforeRestore: count })),
   ),
   reducedTopicsCount: optional(count),
+  /**
+   * The time and the age of the newest restore point that a backup has reported, both by the cluster's clock. It is absent
+   * if there is none. A continuous backup reports once a minute, so it may have stored newer points.
+   */
+  lastBackup: optional(inline({ timeMs: count, ageMs: count })),
 }
 /** Describes the cluster: its nodes, its metadata log, and the replicas that are moving or missing. */
 export interface ClusterStatus extends DegradeReply, Shape<typeof statusFields> {}

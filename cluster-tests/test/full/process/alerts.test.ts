@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import { statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Client, TerminalError, topic } from '@quorate/client'
+import { callOperation } from '@quorate/protocol/private'
 import { disownProcess, ownProcess, waitUntil } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
 import { freePort } from '../../../src/process/postgres-server.ts'
@@ -198,6 +199,7 @@ test(
     // No scrub has run yet, so a rule that mistakes a fresh start for an overdue scrub was seen above.
     expect(metrics).toContain('\nquorate_scrub_cycle_start_seconds 0\n')
     checkMetrics(metrics)
+    await callOperation(client.admin, { verb: 'backup-done', body: { timeMs: Date.now() } })
     await untilDashboardIsFilled(ask)
 
     // The group has no members now, so it stalls.

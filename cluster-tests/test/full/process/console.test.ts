@@ -5,6 +5,7 @@ import { createRequire } from 'node:module'
 import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { topic } from '@quorate/client'
+import { callOperation } from '@quorate/protocol/private'
 import type { Browser, Locator, Page } from 'playwright-core'
 import { waitUntil } from 'quorate/laboratory'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -519,6 +520,13 @@ describe('the console', needs('chromium'), () => {
     await confirm('Commit')
     await shows('No half message is unanswered')
     expect(await valuesOf('refunds')).toEqual(['{"order":"order-3"}'])
+  })
+
+  test('a user sees the age of the newest restore point', async () => {
+    const body = { timeMs: Date.now() - 3 * 3_600_000 }
+    await callOperation(shop.client.admin, { verb: 'backup-done', body })
+    await open('#/cluster')
+    await shows('The newest reported restore point is 3 h old.')
   })
 
   test('a user sees the zones, and the partitions that would not survive the loss of one', async () => {

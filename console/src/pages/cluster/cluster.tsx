@@ -1,10 +1,11 @@
-// Shows the nodes, where each partition has its replicas, and the moves and repairs that are in progress.
+// Shows the nodes, where each partition has its replicas, the moves and repairs that are in progress, and the age of
+// the last backup.
 import type { ClusterStatus } from '@quorate/protocol'
 import type { PartitionSummary } from '@quorate/protocol/private'
 import type { VNode } from 'preact'
 import { call } from '../../api/client.ts'
 import { useStatus } from '../../api/listings.ts'
-import { counted, formatCount } from '../../text/format.ts'
+import { counted, formatCount, formatDuration } from '../../text/format.ts'
 import { command } from '../../text/shell.ts'
 import { ActionButton, ActionDialog } from '../../ui/action.tsx'
 import { Unknown, UserText } from '../../ui/figures.tsx'
@@ -43,6 +44,7 @@ export function ClusterPage(): VNode {
             {data.movesCount > 0 && <Moves status={data} partitions={current(partitions) ?? []} />}
             <Repairs status={data} />
             <Zones status={data} />
+            <LastBackup status={data} />
             <PartitionGrid
               partitions={partitions}
               nodes={data.nodes.map(({ node }) => node)}
@@ -53,6 +55,18 @@ export function ClusterPage(): VNode {
       </Await>
       <ChangeLog />
     </Page>
+  )
+}
+
+function LastBackup({ status: { lastBackup } }: { status: ClusterStatus }): VNode | null {
+  if (lastBackup === undefined) return null
+  return (
+    <Card title="Backup">
+      <p class="pad">
+        The newest reported restore point is {formatDuration(lastBackup.ageMs)} old. A continuous
+        backup reports once a minute, so it may have stored newer ones.
+      </p>
+    </Card>
   )
 }
 

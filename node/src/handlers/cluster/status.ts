@@ -33,6 +33,7 @@ type Context = Needs<
   | 'guard'
   | 'usage'
   | 'reports'
+  | 'held'
 >
 
 /** Returns a node's own status. The reply is only loosely validated, because older versions leave fields out. */
@@ -120,6 +121,15 @@ function statusOf(
     }),
     ...reducedOf(machine),
     ...degradedNow(context),
+    ...lastBackupOf(context),
+  }
+}
+
+function lastBackupOf(context: Context): Pick<ClusterStatus, 'lastBackup'> {
+  const timeMs = context.metadata().state.lastBackupMs
+  if (timeMs === undefined) return {}
+  return {
+    lastBackup: { timeMs, ageMs: Math.max(0, Math.floor(context.held.clusterTimeMs()) - timeMs) },
   }
 }
 
