@@ -1,5 +1,6 @@
 // Restores a backup into a simulated cluster, in place of the cluster that made it.
 import { simulatedEpochMs } from '@quorate/actors/testing'
+import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { type ClusterPlan, newPlan } from '@quorate/node/storage/folder/plan'
 import { decodeBatch, splitBatches } from '@quorate/protocol'
 import { expect } from 'vitest'
@@ -12,13 +13,27 @@ import { backupDisk } from './take-backup.ts'
 
 const decoder = new TextDecoder()
 
+export function scratchOf({ simulation }: TestCluster): BackupFolder {
+  const device = new SimulatedDisk({
+    name: 'scratch',
+    scheduler: simulation,
+    random: simulation.random,
+  })
+  return { disk: device.process(), folder: '/scratch' }
+}
+
 /** Returns the plan of a new cluster of `count` nodes that restores the latest backup. */
 export function restorePlan(
-  { simulation }: TestCluster,
+  cluster: TestCluster,
   from: BackupFolder,
   count: number,
-  { locked, aheadMs = 0 }: { readonly locked?: true; readonly aheadMs?: number } = {},
+  {
+    locked,
+    aheadMs = 0,
+    atMs,
+  }: { locked?: true; aheadMs?: number; atMs?: number | undefined } = {},
 ): ReturnType<typeof planRestore> {
+  const { simulation } = cluster
   const nodes = Array.from({ length: count }, (_, at) => ({
     id: `n${at + 1}`,
     address: `10.0.0.${at + 1}:4222`,
@@ -27,7 +42,12 @@ export function restorePlan(
     Array.from({ length }, () => simulation.random.integer('restore', 16).toString(16)).join('')
   const nowMs = simulatedEpochMs + Math.floor(simulation.nowMs) + aheadMs
   const fresh = { ...newPlan(nodes, hex), ...(locked && { locked }) }
-  return planRestore(from.disk, fresh, { backupFolder: from.folder, nowMs })
+  return planRestore(from.disk, fresh, {
+    backupFolder: from.folder,
+    nowMs,
+    atMs,
+    scratch: scratchOf(cluster),
+  })
 }
 
 /** Formats the nodes of `plan` from the backup. Old nodes with other names keep running. */
@@ -42,10 +62,15 @@ export function startAll(cluster: TestCluster): void {
 }
 
 /** Stops every old node, and starts a new cluster from the latest backup. */
-export function restore(cluster: TestCluster, from: BackupFolder, count: number): void {
+export function restore(
+  cluster: TestCluster,
+  from: BackupFolder,
+  count: number,
+  atMs?: number,
+): void {
   for (const name of cluster.nodes.keys()) cluster.crash(name)
   cluster.pass(1000)
-  formatAll(cluster, from, restorePlan(cluster, from, count).plan)
+  formatAll(cluster, from, restorePlan(cluster, from, count, { atMs }).plan)
   startAll(cluster)
 }
 

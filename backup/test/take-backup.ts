@@ -32,9 +32,7 @@ export function backupDisk({ simulation }: TestCluster): Disk {
   return new SimulatedDisk({ name: 'backups', scheduler: simulation, random }).process()
 }
 
-/** Connects a client and starts a backup, which runs while the test lets time pass. */
-export function startBackup(cluster: TestCluster, options: TestBackupOptions = {}): RunningBackup {
-  const { disk = backupDisk(cluster), folder = '/backup', security = {}, around } = options
+export function connectedCore(cluster: TestCluster, security: LinkSecurity = {}) {
   const { random } = cluster.simulation
   const { host, network } = cluster.clientProcess()
   const linkOpener = byteLinkOpener(network, host, random, { security: () => security })
@@ -46,6 +44,13 @@ export function startBackup(cluster: TestCluster, options: TestBackupOptions = {
   })
   cluster.until('the backup is connected', () => started !== undefined)
   if (started?.error !== undefined) throw started.error
+  return { host, core }
+}
+
+/** Connects a client and starts a backup, which runs while the test lets time pass. */
+export function startBackup(cluster: TestCluster, options: TestBackupOptions = {}): RunningBackup {
+  const { disk = backupDisk(cluster), folder = '/backup', security = {}, around } = options
+  const { host, core } = connectedCore(cluster, security)
   const request = around?.(core.requestNode) ?? core.requestNode
   const defaults = { bytesPerSecond: Number.POSITIVE_INFINITY, lock: { isHeld: () => true } }
   const stop = backUpCluster(

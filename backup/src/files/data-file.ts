@@ -5,10 +5,17 @@ import { createHash } from 'node:crypto'
 import type { DiskFile } from '@quorate/node/storage/disk/disk'
 import { entryOf, verifyEntry } from '@quorate/node/storage/log/entry-format'
 import { EntryScanner } from '@quorate/node/storage/log/entry-scanner'
-import type { LogEntry } from '@quorate/node/storage/log/log-entry'
+import type { LogEntry, ShardId } from '@quorate/node/storage/log/log-entry'
 import type { LogMark } from '@quorate/node/storage/log/log-view'
+import { QuorateError } from '@quorate/protocol'
 import { type BackupFolder, DamagedFileError, dataPath, reading } from './layout.ts'
-import { type BackupShard, type DataFile, type EntryFile, isSameMark } from './manifest.ts'
+import {
+  type BackupShard,
+  type DataFile,
+  type EntryFile,
+  isSameMark,
+  shardName,
+} from './manifest.ts'
 import { trailerBytes } from './trailer.ts'
 
 const blockBytes = 1024 * 1024
@@ -33,7 +40,7 @@ export function* readEntryFile(
   before: LogMark,
   file: EntryFile,
 ): Generator<LogEntry> {
-  const path = dataPath(from, file.sha256)
+  const path = filePath(from, file)
   const scanner = new EntryScanner(0)
   let last = before
   for (const block of readBlocks(from, file)) {
@@ -55,8 +62,8 @@ export function* readEntryFile(
 
 /** Yields the content of a data file without its trailer, and then checks the file's SHA-256. */
 export function* readBlocks(from: BackupFolder, expected: DataFile): Generator<Uint8Array> {
-  const path = dataPath(from, expected.sha256)
-  const file = reading(path, () => from.disk.openSync(path, 'read'))
+  const file = openDataFile(from, expected)
+  const { path } = file
   try {
     checkSize(file, expected)
     const hash = createHash('sha256')
@@ -84,13 +91,21 @@ export function checkContent(from: BackupFolder, expected: DataFile): void {
 
 /** Throws QUORATE_BACKUP_DAMAGED unless the file exists and has the right size. It does not read the file. */
 export function checkPresent(from: BackupFolder, expected: DataFile): void {
-  const path = dataPath(from, expected.sha256)
-  const file = reading(path, () => from.disk.openSync(path, 'read'))
+  const file = openDataFile(from, expected)
   try {
     checkSize(file, expected)
   } finally {
     file.close()
   }
+}
+
+export function filePath(from: BackupFolder, { sha256, location = from }: DataFile): string {
+  return dataPath(location, sha256)
+}
+
+function openDataFile(from: BackupFolder, file: DataFile): DiskFile {
+  const path = filePath(from, file)
+  return reading(path, () => (file.location ?? from).disk.openSync(path, 'read'))
 }
 
 function checkSize(file: DiskFile, { sizeBytes }: DataFile): void {
@@ -99,6 +114,20 @@ function checkSize(file: DiskFile, { sizeBytes }: DataFile): void {
   if (foundBytes === sizeBytes && sizeBytes >= trailerBytes) return
   const problem = foundBytes < sizeBytes ? 'is truncated' : 'has the wrong size'
   throw new DamagedFileError(path, `${problem}: it has ${foundBytes} of ${sizeBytes} bytes`)
+}
+
+/** Throws QUORATE_STORAGE_DAMAGED unless the entries are intact, and continue the log at `before`. */
+export function checkContinuation(
+  shard: ShardId,
+  before: LogMark,
+  entries: readonly LogEntry[],
+): void {
+  for (const [position, entry] of entries.entries()) {
+    const fault = verifyEntry(entries[position - 1] ?? before, entry)
+    if (fault === undefined) continue
+    const detail = `${shardName({ shard })} has an invalid entry (${fault})`
+    throw new QuorateError('QUORATE_STORAGE_DAMAGED', detail)
+  }
 }
 
 /** Returns the position of `entry`, which follows `before`. */

@@ -51,6 +51,11 @@ export function backupId(sequence: number, timeMs: number): string {
   return `${String(sequence).padStart(6, '0')}-${time}`
 }
 
+/** Returns the time in an id, which is that of the backup rounded down to a second. */
+export function timeOfBackupId(id: string): number {
+  return Date.parse(id.replace(/^\d+-(....)(..)(..T..)(..)/, '$1-$2-$3:$4:'))
+}
+
 export function sequenceOf(id: string): number {
   return Number.parseInt(id, 10)
 }
@@ -58,10 +63,12 @@ export function sequenceOf(id: string): number {
 /** An error about one file of a backup. `problem` completes a sentence that starts with the path. */
 export class DamagedFileError extends QuorateError {
   readonly path: string
+  readonly problem: string
 
   constructor(path: string, problem: string, cause?: unknown) {
     super('QUORATE_BACKUP_DAMAGED', `${path} ${problem}`, { cause })
     this.path = path
+    this.problem = problem
   }
 }
 

@@ -8,12 +8,20 @@ import { metadataKey, type ShardId, shardKey } from '@quorate/node/storage/log/l
 import type { LogMark } from '@quorate/node/storage/log/log-view'
 import { isJsonObject } from '@quorate/node/text/shown-json'
 import { Mismatch, matches, readValue, s, type ValueOf } from '@quorate/protocol/private'
-import { backupFormatVersion, DamagedFileError, isBackupId, newerFormat } from './layout.ts'
+import {
+  type BackupFolder,
+  backupFormatVersion,
+  DamagedFileError,
+  isBackupId,
+  newerFormat,
+} from './layout.ts'
 
 export interface DataFile {
   /** The SHA-256 of the whole file, which is also its name. */
   readonly sha256: string
   readonly sizeBytes: number
+  /** The scratch directory that holds the file, if it was unpacked from the journal. No stored manifest has this. */
+  readonly location?: BackupFolder
 }
 
 export interface EntryFile extends DataFile {
@@ -62,7 +70,7 @@ export const backupIdSchema = s.satisfying(s.text, isBackupId, 'a backup id')
 // A row must have exactly these items, so a further item needs a new format version.
 const fileItems = [s.hex(64), s.count] as const
 const markItems = [s.count, s.count, s.hex(16), s.count, s.count] as const
-const markSchema = s.tuple(...markItems)
+export const markSchema = s.tuple(...markItems)
 type MarkRow = ValueOf<typeof markSchema>
 const shardSchema = s.inline({
   topicId: s.count,
@@ -194,10 +202,10 @@ function shardOf(found: ValueOf<typeof shardSchema>): BackupShard {
   }
 }
 
-function markRow({ index, term, chain, endOffset, appendTimeMs }: LogMark): MarkRow {
+export function markRow({ index, term, chain, endOffset, appendTimeMs }: LogMark): MarkRow {
   return [index, term, chainText(chain), endOffset, appendTimeMs]
 }
 
-function markOf([index, term, chain, endOffset, appendTimeMs]: MarkRow): LogMark {
+export function markOf([index, term, chain, endOffset, appendTimeMs]: MarkRow): LogMark {
   return { index, term, chain: parseChainText(chain)!, endOffset, appendTimeMs }
 }

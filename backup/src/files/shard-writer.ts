@@ -1,17 +1,12 @@
 // Collects one log for a backup: the state at its start, the stored files that can be reused, and new entries. It
 // checks that everything forms one hash chain. Whether that chain is the cluster's log is for the caller to check.
 
-import {
-  encodeEntryHeader,
-  verifyChain,
-  verifyPayload,
-} from '@quorate/node/storage/log/entry-format'
+import { encodeEntryHeader, verifyChain } from '@quorate/node/storage/log/entry-format'
 import type { LogEntry, ShardId } from '@quorate/node/storage/log/log-entry'
 import { type LogMark, logBeginMark } from '@quorate/node/storage/log/log-view'
-import { QuorateError } from '@quorate/protocol'
-import { markAfter, readEntryFile } from './data-file.ts'
+import { checkContinuation, markAfter, readEntryFile } from './data-file.ts'
 import type { BackupFolder } from './layout.ts'
-import { type BackupShard, type DataFile, type EntryFile, filesOf, shardName } from './manifest.ts'
+import { type BackupShard, type DataFile, type EntryFile, filesOf } from './manifest.ts'
 import type { NewFile } from './new-file.ts'
 import type { StoredFiles } from './stored-files.ts'
 import type { Trailer } from './trailer.ts'
@@ -116,7 +111,7 @@ export class ShardWriter {
    */
   append(entries: readonly LogEntry[], segmentEnds: Iterable<number> = []): void {
     this.#expectState(false)
-    this.#verify(entries)
+    checkContinuation(this.#shard, this.#last, entries)
     const ends = new Set(segmentEnds)
     this.#target.change(() => this.#write(entries, ends))
   }
@@ -173,15 +168,6 @@ export class ShardWriter {
   #expectState(isNeeded: boolean): void {
     if (this.#needsState === isNeeded) return
     throw new Error(`the state at the log start is ${isNeeded ? 'not needed' : 'still missing'}`)
-  }
-
-  #verify(entries: readonly LogEntry[]): void {
-    for (const [position, entry] of entries.entries()) {
-      const fault = verifyChain(entries[position - 1] ?? this.#last, entry) ?? verifyPayload(entry)
-      if (fault === undefined) continue
-      const name = shardName({ shard: this.#shard })
-      throw new QuorateError('QUORATE_STORAGE_DAMAGED', `${name} has an invalid entry (${fault})`)
-    }
   }
 
   #write(entries: readonly LogEntry[], segmentEnds: ReadonlySet<number>): void {

@@ -1,18 +1,15 @@
-// Copies one log of a running cluster into the backup directory. It takes the state at a replica's log start, reuses
-// the stored files that the cluster's hash chain confirms, and reads only the entries after them. Committed entries are
-// the same on every replica, so each piece may come from another one.
+// Copies one log of a running cluster. It takes the state at a replica's log start if it needs one, and then reads the
+// entries. Committed entries are the same on every replica, so each piece may come from another one.
 
 import type { CallResult } from '@quorate/node/api/request'
 import type { BackupPiece } from '@quorate/node/replication/backup-piece'
 import { decodeEntries } from '@quorate/node/replication/repair-codec'
 import type { Task } from '@quorate/node/scheduling/task'
-import { chainText, sameChain } from '@quorate/node/storage/log/chain'
-import type { ShardId } from '@quorate/node/storage/log/log-entry'
-import { type LogMark, logBeginMark } from '@quorate/node/storage/log/log-view'
+import type { LogEntry, ShardId } from '@quorate/node/storage/log/log-entry'
+import type { LogMark } from '@quorate/node/storage/log/log-view'
 import { QuorateError } from '@quorate/protocol'
 import type { BackupReadRequest } from '@quorate/protocol/private'
-import { type BackupShard, type DataFile, filesOf, isAhead } from '../files/manifest.ts'
-import type { ShardWriter } from '../files/shard-writer.ts'
+import type { DataFile } from '../files/manifest.ts'
 import type { ListedReplica } from './listing.ts'
 import { obstacleOf } from './run.ts'
 import type { Sources } from './sources.ts'
@@ -21,33 +18,46 @@ import type { Sources } from './sources.ts'
 export const retentionTriesMax = 3
 
 /** How an attempt to copy a log has ended. An `obstacle` says why no replica could supply the next piece. */
-export type CopyOutcome = 'copied' | 'overtaken' | { readonly obstacle: string }
+export type CopyOutcome = 'copied' | 'paused' | 'overtaken' | { readonly obstacle: string }
 
 export interface CopyDependencies {
   readonly sources: Sources
   /** Called when the copy has got further, with the stored files that it has reused for that. */
   progressed(reused: readonly DataFile[]): void
+  /** Asked before each step. If it returns true, the copy ends early, and can be continued later. */
+  mustPause?(): boolean
 }
 
 /**
  * Why a step has not advanced the copy: retention has deleted what it needs, the replica's node is overloaded, or the
  * replica cannot supply the piece, for the reason in `fault`.
  */
-type Setback = 'overtaken' | 'overloaded' | { readonly fault: string }
+export type Setback = 'overtaken' | 'overloaded' | { readonly fault: string }
 
-export class LogCopy {
+/** Where the copy of a log goes: into a backup or into the journal. */
+export interface LogSink {
+  /** The position that the next appended entry must follow. */
+  readonly last: LogMark
+  /** Receives a replica's log start. Returns false if the state there must follow, with `writeState` and `endState`. */
+  begin(start: LogMark): boolean
+  writeState(bytes: Uint8Array): void
+  endState(): void
+  /** Throws QUORATE_STORAGE_DAMAGED, and appends nothing, if an entry is damaged or breaks the chain. */
+  append(entries: readonly LogEntry[], segmentEnds: Iterable<number>): void
+}
+
+export class LogCopy<Sink extends LogSink = LogSink> {
   readonly shard: ShardId
-  readonly writer: ShardWriter
-  readonly #dependencies: CopyDependencies
-  /** True once the writer has a log start together with its state. */
-  #hasStart = false
-  /** The stored positions whose chain hash differs from the cluster's, such as the tail of a salvaged backup. */
-  readonly #refuted = new Set<string>()
+  readonly writer: Sink
+  protected readonly dependencies: CopyDependencies
+  /** True while the writer has a log start together with its state. */
+  protected hasStart: boolean
 
-  constructor(shard: ShardId, writer: ShardWriter, dependencies: CopyDependencies) {
+  constructor(shard: ShardId, writer: Sink, dependencies: CopyDependencies, hasStart: boolean) {
     this.shard = shard
     this.writer = writer
-    this.#dependencies = dependencies
+    this.dependencies = dependencies
+    this.hasStart = hasStart
   }
 
   /**
@@ -55,20 +65,23 @@ export class LogCopy {
    * is needed next, the copy begins again at the new log start.
    */
   *copyTo(lastIndex: number): Task<CopyOutcome> {
-    const { sources } = this.#dependencies
+    const { sources } = this.dependencies
     /** The nodes whose replicas have failed or are behind. */
     const excluded = new Set<string>()
     let obstacle: string | undefined
     let overtakes = 0
-    while (!this.#hasStart || this.writer.last.index < lastIndex) {
+    while (!this.hasStart || this.writer.last.index < lastIndex) {
+      if (this.dependencies.mustPause?.()) return 'paused'
       const replica = sources.choose(this.shard, excluded)
       if (replica === undefined) {
         const ofNode = sources.failure && obstacleOf(sources.failure)
         return { obstacle: obstacle ?? ofNode ?? 'no node that is up has a replica' }
       }
-      const setback = yield* this.#nextStep(replica, lastIndex)
+      const setback = yield* this.hasStart
+        ? this.advance(replica, lastIndex)
+        : this.#findStart(replica)
       if (setback === 'overtaken') {
-        this.#hasStart = false
+        this.hasStart = false
         overtakes += 1
         if (overtakes === retentionTriesMax) return 'overtaken'
       } else if (typeof setback === 'object') {
@@ -79,60 +92,31 @@ export class LogCopy {
     return 'copied'
   }
 
-  /**
-   * Chooses the most up-to-date log among what was copied and what the stored files contain, without asking the cluster.
-   * It is for a log that cannot be read up to the cut. The replica that was copied may be behind an earlier backup.
-   * The empty log is among the choices, and must be restorable.
-   */
-  keepBestPrefix(isRestorable: (log: BackupShard) => boolean): void {
-    const { writer } = this
-    const copied = this.#hasStart ? { start: writer.start, end: writer.last } : undefined
-    const stored = [...writer.storedStarts(), logBeginMark].flatMap((start) => {
-      writer.begin(start)
-      return [start, ...this.#storedMarks()].map((end) => ({ start, end }))
-    })
-    let choices = [...(copied ? [copied] : []), ...stored]
-    for (;;) {
-      const best = choices.reduce((one, other) => (isAhead(other.end, one.end) ? other : one))
-      if (best === copied) {
-        writer.begin(best.start)
-        writer.skipTo(best.end)
-      } else {
-        this.#begin(best.start)
-        this.#reuse(best.end)
-      }
-      if (isRestorable(writer.finish())) return
-      // A shorter log with the same start would lack the same entries.
-      choices = choices.filter(({ start }) => start.index !== best.start.index)
-    }
+  /** Returns false if the state at `start` must be read. */
+  protected begin(start: LogMark): boolean {
+    this.hasStart = this.writer.begin(start)
+    return this.hasStart
   }
 
-  #nextStep(replica: ListedReplica, lastIndex: number): Task<Setback | undefined> {
-    if (!this.#hasStart) return this.#findStart(replica)
-    const stored = this.#storedMarks().find(({ index }) => index <= lastIndex)
-    return stored ? this.#compare(replica, stored) : this.#readEntries(replica, lastIndex)
+  /** Takes one step from the end of the writer's log towards `lastIndex`. */
+  protected advance(replica: ListedReplica, lastIndex: number): Task<Setback | undefined> {
+    return this.#readEntries(replica, lastIndex)
   }
 
   *#findStart(replica: ListedReplica): Task<Setback | undefined> {
-    const read = yield* this.#read(replica, { part: 'position', index: 0 })
+    const read = yield* this.read(replica, { part: 'position', index: 0 })
     if ('error' in read) return setbackOf(read.error)
-    return this.#begin(read.value.start) ? undefined : yield* this.#readState(replica)
-  }
-
-  /** Returns false if the state at `start` must be read. */
-  #begin(start: LogMark): boolean {
-    this.#hasStart = this.writer.begin(start)
-    if (this.#hasStart) this.#dependencies.progressed(filesOf(this.writer.finish()))
-    return this.#hasStart
+    return this.begin(read.value.start)
+      ? undefined
+      : yield* this.#readState(replica, read.value.start.index)
   }
 
   /** Reads all pieces of a state from one replica, because replicas may encode the same state differently. */
-  *#readState(replica: ListedReplica): Task<Setback | undefined> {
+  *#readState(replica: ListedReplica, index: number): Task<Setback | undefined> {
     const { writer } = this
-    const { index } = writer.start
     let totalBytes: number | undefined
     for (let offset = 0; totalBytes === undefined || offset < totalBytes; ) {
-      const read = yield* this.#read(replica, { part: 'state', index, offset })
+      const read = yield* this.read(replica, { part: 'state', index, offset })
       if ('error' in read) {
         if (read.error.code === 'QUORATE_OVERLOADED') continue
         return setbackOf(read.error)
@@ -144,37 +128,16 @@ export class LogCopy {
         return { fault: 'its state was replaced during the copy' }
       for (const bytes of data.pieces) writer.writeState(bytes)
       offset += data.byteLength
-      this.#dependencies.progressed([])
+      this.dependencies.progressed([])
     }
     writer.endState()
-    this.#hasStart = true
+    this.hasStart = true
     return undefined
-  }
-
-  /** Reuses the stored files up to `mark` if the cluster's log has the same chain hash there. */
-  *#compare(replica: ListedReplica, mark: LogMark): Task<Setback | undefined> {
-    const read = yield* this.#read(replica, { part: 'position', index: mark.index })
-    if ('error' in read) return setbackOf(read.error)
-    const { point } = read.value
-    if (point === undefined) return lacking(read.value, mark.index)
-    if (sameChain(point.chain, mark.chain)) this.#reuse(mark)
-    else this.#refuted.add(keyOf(mark))
-    return undefined
-  }
-
-  #reuse(mark: LogMark): void {
-    const before = this.writer.finish().files.length
-    this.writer.skipTo(mark)
-    this.#dependencies.progressed(this.writer.finish().files.slice(before))
-  }
-
-  #storedMarks(): LogMark[] {
-    return this.writer.storedMarks().filter((mark) => !this.#refuted.has(keyOf(mark)))
   }
 
   *#readEntries(replica: ListedReplica, lastIndex: number): Task<Setback | undefined> {
     const index = this.writer.last.index + 1
-    const read = yield* this.#read(replica, { part: 'entries', index, lastIndex })
+    const read = yield* this.read(replica, { part: 'entries', index, lastIndex })
     if ('error' in read) return setbackOf(read.error)
     const { data, endsSegment } = read.value
     if (data.byteLength === 0) return lacking(read.value, index)
@@ -186,28 +149,24 @@ export class LogCopy {
       if (!(error instanceof QuorateError) || error.code !== 'QUORATE_STORAGE_DAMAGED') throw error
       return { fault: error.message }
     }
-    this.#dependencies.progressed([])
+    this.dependencies.progressed([])
     return undefined
   }
 
-  #read(
+  protected read(
     replica: ListedReplica,
     wanted: Omit<BackupReadRequest, keyof ShardId>,
   ): Task<CallResult<BackupPiece>> {
-    return this.#dependencies.sources.read(replica, { ...this.shard, ...wanted })
+    return this.dependencies.sources.read(replica, { ...this.shard, ...wanted })
   }
 }
 
-function setbackOf(error: QuorateError): Setback {
+export function setbackOf(error: QuorateError): Setback {
   return error.code === 'QUORATE_OVERLOADED' ? 'overloaded' : { fault: obstacleOf(error) }
 }
 
 /** Explains a replica's answer that its committed entries do not include `index`. */
-function lacking({ start, commitIndex }: BackupPiece, index: number): Setback {
+export function lacking({ start, commitIndex }: BackupPiece, index: number): Setback {
   if (start.index >= index) return 'overtaken'
   return { fault: `it has applied only ${commitIndex} entries` }
-}
-
-function keyOf({ index, chain }: LogMark): string {
-  return `${index}/${chainText(chain)}`
 }

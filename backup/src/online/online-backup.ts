@@ -19,7 +19,8 @@ import { lacksHeldRecords, replayMetadata } from '../replay/replay.ts'
 import type { LogOrigin } from '../replay/report.ts'
 import { type BackupCut, type CutLog, type CutOptions, takeCut } from './cut.ts'
 import { committedIn, type ListedLog, type Listing, listedBytes, listLogs } from './listing.ts'
-import { LogCopy, retentionTriesMax } from './log-copy.ts'
+import { retentionTriesMax } from './log-copy.ts'
+import { ReusingCopy } from './reusing-copy.ts'
 import { BackupRun, type BackupRunOptions, giveUpMs, incomplete, retryMs } from './run.ts'
 import { Sources } from './sources.ts'
 
@@ -112,7 +113,7 @@ class OnlineBackup {
   readonly #run: BackupRun
   readonly #sources: Sources
   readonly #writer: BackupWriter
-  readonly #copies = new Map<ShardKey, LogCopy>()
+  readonly #copies = new Map<ShardKey, ReusingCopy>()
   /** The names of all topics that any listing has shown, including those that were deleted since. */
   readonly #names: Map<number, string>
   /** The hashes of the stored files that have been reused. */
@@ -307,7 +308,7 @@ class OnlineBackup {
     for (const { shard, index } of queue) {
       const outcome = yield* this.#copyOf(shard).copyTo(index)
       if (outcome === 'overtaken') throw this.#overtakenError(shard)
-      if (outcome !== 'copied') unread.push({ shard, index, ...outcome })
+      if (typeof outcome === 'object') unread.push({ shard, index, ...outcome })
     }
   }
 
@@ -318,11 +319,14 @@ class OnlineBackup {
     for (const [topicId, name] of listing.topics) this.#names.set(topicId, name)
   }
 
-  #copyOf(shard: ShardId): LogCopy {
+  #copyOf(shard: ShardId): ReusingCopy {
     let copy = this.#copies.get(shardKey(shard))
     if (copy === undefined) {
       const progressed = (reused: readonly DataFile[]): void => this.#progressed(reused)
-      copy = new LogCopy(shard, this.#writer.shard(shard), { sources: this.#sources, progressed })
+      copy = new ReusingCopy(shard, this.#writer.shard(shard), {
+        sources: this.#sources,
+        progressed,
+      })
       this.#copies.set(shardKey(shard), copy)
     }
     return copy

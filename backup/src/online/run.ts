@@ -80,7 +80,7 @@ export class BackupRun implements TaskHost {
       const detail = 'online backups need a newer version of quorate on every node'
       throw new QuorateError('QUORATE_UNSUPPORTED', detail)
     }
-    if (finalCodes.has(outcome.error.code)) throw outcome.error
+    if (isFinal(outcome.error)) throw outcome.error
     return outcome
   }
 
@@ -115,6 +115,10 @@ export class BackupRun implements TaskHost {
       yield* sleep(delayMs)
     }
   }
+}
+
+export function isFinal({ code }: QuorateError): boolean {
+  return finalCodes.has(code)
 }
 
 export function incomplete(detail: string): QuorateError {

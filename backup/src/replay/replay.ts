@@ -19,8 +19,8 @@ import { sameChain } from '@quorate/node/storage/log/chain'
 import { type LogEntry, metadataKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
-import { readEntryFile, readState } from '../files/data-file.ts'
-import { type BackupFolder, DamagedFileError, dataPath } from '../files/layout.ts'
+import { filePath, readEntryFile, readState } from '../files/data-file.ts'
+import { type BackupFolder, DamagedFileError } from '../files/layout.ts'
 import { type BackupManifest, type BackupShard, shardName } from '../files/manifest.ts'
 
 /** A backup, or the logs of one that is not published yet. */
@@ -67,7 +67,16 @@ export function replayMetadata(
 
 /** Returns the log of every partition that the metadata lists. Throws QUORATE_BACKUP_DAMAGED if one is absent. */
 export function partitionsOf(source: ReplaySource, metadata: MetadataMachine): BackupPartition[] {
-  const shards = new Map(source.manifest.shards.map((each) => [shardKey(each.shard), each]))
+  return partitionsIn(source, source.manifest.shards, metadata)
+}
+
+/** Like `partitionsOf`, for any description of the logs. */
+export function partitionsIn<Log extends Pick<BackupShard, 'shard'>>(
+  source: BackupFolder,
+  logs: readonly Log[],
+  metadata: MetadataMachine,
+): { readonly topic: TopicMetadata; readonly shard: Log }[] {
+  const shards = new Map(logs.map((each) => [shardKey(each.shard), each]))
   return metadata.topics().flatMap((topic) =>
     topic.partitions.map(({ partition }) => {
       const id = { topicId: topic.id, partition }
@@ -110,7 +119,7 @@ function loadState<Machine extends Replayable<Result>, Result>(
   visitor: ReplayVisitor<Machine, Result>,
 ): Machine | undefined {
   if (shard.state === undefined) return undefined
-  const path = dataPath(source, shard.state.sha256)
+  const path = filePath(source, shard.state)
   // A decoder can fail in any way on damaged bytes. Its error is kept until the whole file has been hashed, so that
   // damage is reported as such, and never as a newer format.
   let failure: unknown
@@ -151,7 +160,7 @@ function applyEntries<Machine extends Replayable<Result>, Result>(
       } catch (cause) {
         if (!(cause instanceof MachineDisagreement)) throw cause
         const problem = `has an entry that ${shardName(shard)} cannot apply: ${cause.message}`
-        throw new DamagedFileError(dataPath(source, file.sha256), problem)
+        throw new DamagedFileError(filePath(source, file), problem)
       }
       visitor.entry?.(entry, result, machine)
     }

@@ -4,10 +4,13 @@
 import { metadataKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
 import { orDamage, readCatalog } from '../files/catalog.ts'
-import { readBlocks } from '../files/data-file.ts'
-import { type BackupFolder, DamagedFileError, dataPath, manifestPath } from '../files/layout.ts'
+import { filePath, readBlocks } from '../files/data-file.ts'
+import { type BackupFolder, DamagedFileError, manifestPath } from '../files/layout.ts'
 import { type BackupShard, filesOf, shardName, sizeOf } from '../files/manifest.ts'
 import { type Backup, backupIds, readBackup } from '../files/reader.ts'
+import { objectPath } from '../journal/names.ts'
+import { choosePoint, type JournalPoint } from '../journal/points.ts'
+import { removeScratch, unpackPoint } from '../journal/unpack.ts'
 import { disagreementIn } from './disagreement.ts'
 import { hasTransactions } from './matching.ts'
 import { partitionsOf, replayMetadata, replayPartition } from './replay.ts'
@@ -50,14 +53,41 @@ export function verifyBackup(
   const verification =
     backup instanceof DamagedFileError
       ? { id, problems: [problemOf(backup)] }
-      : { id, backup, problems: new LogChecker(backup, progress).run() }
+      : { id, backup, problems: new LogChecker(backup, manifestPath(from, id), progress).run() }
   if (verification.problems.length === 0 || backupIds(from).includes(id)) return verification
   const detail = `another process removed ${id} from ${from.folder} while it was being verified`
   throw new QuorateError('QUORATE_BACKUP_NOT_FOUND', detail)
 }
 
+/**
+ * Verifies a restore point in the journal, with the backup on which it builds. `scratch` is as for `unpackPoint`, and is
+ * deleted afterwards. It throws only if it cannot tell whether the point is intact.
+ */
+export function verifyPoint(
+  from: BackupFolder,
+  name: string,
+  scratch: BackupFolder | undefined,
+  progress: VerifyProgress = () => {},
+): BackupVerification & { readonly point?: JournalPoint } {
+  const chosen = orDamage(() => choosePoint(from, { backupId: name }))
+  if (chosen instanceof DamagedFileError) return { id: name, problems: [problemOf(chosen)] }
+  if (scratch === undefined || chosen.journal === undefined)
+    throw new Error(`${name} must be a point in the journal, which needs a scratch directory`)
+  const known = { id: name, point: chosen.journal }
+  try {
+    const backup = orDamage(() => unpackPoint(chosen, { scratch, progress }))
+    if (backup instanceof DamagedFileError) return { ...known, problems: [problemOf(backup)] }
+    const problems = new LogChecker(backup, objectPath(from, name), progress).run()
+    return { ...known, backup, problems }
+  } finally {
+    removeScratch(scratch)
+  }
+}
+
 class LogChecker {
   readonly #backup: Backup
+  /** The file that lists the logs. */
+  readonly #listPath: string
   readonly #progress: VerifyProgress
   readonly #totalBytes: number
   readonly #problems: BackupProblem[] = []
@@ -66,7 +96,8 @@ class LogChecker {
   /** The size of the logs that have been checked. */
   #doneBytes = 0
 
-  constructor(backup: Backup, progress: VerifyProgress) {
+  constructor(backup: Backup, listPath: string, progress: VerifyProgress) {
+    this.#listPath = listPath
     this.#backup = backup
     this.#progress = progress
     this.#totalBytes = sizeOf(backup.manifest.shards)
@@ -123,7 +154,7 @@ class LogChecker {
   /** Hashes the files of a log. If `first` is given, it is reported, and only the files after it are read. */
   #hashFiles(shard: BackupShard, first?: DamagedFileError): void {
     const files = filesOf(shard)
-    const known = files.findIndex(({ sha256 }) => dataPath(this.#backup, sha256) === first?.path)
+    const known = files.findIndex((file) => filePath(this.#backup, file) === first?.path)
     const errors = files.slice(known + 1).map((file) =>
       orDamage(() => {
         for (const _ of readBlocks(this.#backup, file));
@@ -140,7 +171,7 @@ class LogChecker {
       return check()
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'QUORATE_BACKUP_DAMAGED') throw error
-      const file = manifestPath(this.#backup, this.#backup.manifest.id)
+      const file = this.#listPath
       this.#problems.push({ file, message: `${file} does not fit its logs: ${error.detail}` })
       return undefined
     }

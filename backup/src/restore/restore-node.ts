@@ -26,8 +26,10 @@ import {
 import { type FirstContents, formatNodeWith } from '@quorate/node/storage/offline/format'
 import { chunksOf, emptyChunks, QuorateError } from '@quorate/protocol'
 import type { Configuration } from '@quorate/raft'
+import type { BackupFolder } from '../files/layout.ts'
 import { sizeOf } from '../files/manifest.ts'
-import { type BackupPartition, partitionsOf, replayPartition } from '../replay/replay.ts'
+import { removeScratch, unpackPoint } from '../journal/unpack.ts'
+import { type BackupPartition, replayPartition } from '../replay/replay.ts'
 import { ReplicaFiles } from './replica-files.ts'
 import { openRestoration, type Restoration } from './restore-plan.ts'
 
@@ -70,8 +72,16 @@ export function restoreNode(
     const { restore } = plan
     if (restore === undefined) throw new QuorateError('QUORATE_INTERNAL', 'the plan has no backup')
     const from = { disk: source.disk ?? disk, folder: source.folder }
-    const restoration = openRestoration(from, plan, restore)
-    return writeReplicas({ disk, folder: temporary, identity }, restoration, source)
+    const scratch = { disk, folder: `${temporary}/unpacked` }
+    const restoration = openRestoration(from, plan, restore, { scratch })
+    const contents = writeReplicas(
+      { disk, folder: temporary, identity },
+      restoration,
+      source,
+      scratch,
+    )
+    removeScratch(scratch)
+    return contents
   })
 }
 
@@ -79,15 +89,19 @@ function writeReplicas(
   target: Target,
   restoration: Restoration,
   { progress }: RestoreSource,
+  scratch: BackupFolder,
 ): FirstContents {
-  const { backup, old, restored } = restoration
-  const stored = new Map(
-    partitionsOf(backup, old).map((each) => [shardKey(each.shard.shard), each]),
-  )
+  const { point, old, restored } = restoration
+  const assignments = restored.assignmentsOf(target.identity.nodeId)
+  const wanted = point.journal && new Set(assignments.map(({ shard }) => shardKey(shard)))
+  const backup = unpackPoint(point, { scratch, wanted, ...(progress && { progress }) })
+  const stored = new Map(backup.manifest.shards.map((log) => [shardKey(log.shard), log]))
   const partitionOf = (shard: ShardId): BackupPartition => {
     const found = stored.get(shardKey(shard))
-    if (found === undefined) throw new Error(`the backup has no partition ${shardKey(shard)}`)
-    return found
+    const topic = old.topicById(shard.topicId)
+    if (found === undefined || topic === undefined)
+      throw new Error(`the backup has no partition ${shardKey(shard)}`)
+    return { topic, shard: found }
   }
   // The partitions of a salvaged backup may disagree about a transaction, so all of them must be read first.
   const salvage =
@@ -96,7 +110,6 @@ function writeReplicas(
           replayPartition(backup, partitionOf(shard), visitor),
         )
       : undefined
-  const assignments = restored.assignmentsOf(target.identity.nodeId)
   const totalBytes = sizeOf(assignments.map(({ shard }) => partitionOf(shard).shard))
   let doneBytes = 0
   const copied = (bytes: number): void => {

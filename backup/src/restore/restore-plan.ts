@@ -9,17 +9,34 @@ import { restoredOffset } from '@quorate/node/partition/restore/restore-entries'
 import type { Disk } from '@quorate/node/storage/disk/disk'
 import type { ClusterPlan, PublicPlan } from '@quorate/node/storage/folder/plan'
 import type { PlanRestore } from '@quorate/node/storage/folder/plan-restore'
+import { metadataKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
+import { bucketOf } from '../files/bucket-access.ts'
+import { readCatalog } from '../files/catalog.ts'
+import { DamagedFileError } from '../files/layout.ts'
 import type { BackupManifest } from '../files/manifest.ts'
 import { type Backup, type BackupFolder, openBackup } from '../files/reader.ts'
+import {
+  choosePoint,
+  logsOfPoint,
+  type RestorePoint,
+  readPoint,
+  timeOfPoint,
+} from '../journal/points.ts'
+import { removeScratch, unpackPoint } from '../journal/unpack.ts'
 import { disagreementIn } from '../replay/disagreement.ts'
-import { partitionsOf, replayMetadata } from '../replay/replay.ts'
+import { partitionsIn, replayMetadata } from '../replay/replay.ts'
 import { type RestoreTimes, restoredMetadata } from './restored-metadata.ts'
 
 export interface RestoreRequest {
   readonly backupFolder: string
-  /** The id of the backup. The default is the latest one. */
+  /** The id of a backup. The default is the latest restore point. */
   readonly backupId?: string | undefined
+  /** Chooses the last restore point at or before this time. */
+  readonly atMs?: number | undefined
+  /** A local directory for the metadata's part of the journal, which a point in the journal needs. It is deleted afterwards. */
+  readonly scratch?: BackupFolder | undefined
+  progress?(doneBytes: number, totalBytes: number): void
   /** The wall clock, which becomes the restore time. */
   readonly nowMs: number
   /** If true, a consistent backup is restored even if its logs disagree about a transaction. */
@@ -31,6 +48,8 @@ export interface RestoreSummary {
   readonly backupId: string
   readonly oldClusterId: string
   readonly cutTimeMs: number
+  /** The time of the restore point, if it is in the journal after that backup. */
+  readonly pointTimeMs?: number
   readonly isSalvaged: boolean
   /** What the logs of a consistent backup disagree about, if the request has allowed that. */
   readonly disagreement?: string
@@ -42,8 +61,10 @@ export interface RestoreSummary {
   readonly reduced: readonly { readonly topic: string; readonly replicas: number }[]
 }
 
-/** A backup with the metadata before and after its restore. */
+/** A restore point with the metadata before and after its restore. */
 export interface Restoration extends RestoreTimes {
+  readonly point: RestorePoint
+  /** The point as a backup, for its time and plan. Read the logs with `unpackPoint` instead. */
   readonly backup: Backup
   readonly old: MetadataMachine
   readonly restored: MetadataMachine
@@ -51,26 +72,28 @@ export interface Restoration extends RestoreTimes {
 
 /**
  * Returns `plan` with the field `restore`. The new cluster is locked if `plan` or the backup is. `plan` must be new,
- * and at the latest feature level. A consistent backup is read whole, to match its transactions, because
- * each node later reads only its own partitions.
+ * and at the latest feature level. A consistent backup in a directory without a journal is read whole, to match its
+ * transactions, because each node later reads only its own partitions. Otherwise that would delay a takeover too long.
  */
 export function planRestore(
   disk: Disk,
   plan: ClusterPlan,
-  { backupFolder, backupId, nowMs, allowsDisagreement = false }: RestoreRequest,
+  request: RestoreRequest,
 ): { readonly plan: ClusterPlan; readonly summary: RestoreSummary } {
   if (plan.formatVersion !== latestLevel)
     throw new Error(`a restored cluster starts at level ${latestLevel}, not ${plan.formatVersion}`)
-  const backup = openBackup({ disk, folder: backupFolder }, backupId)
-  const old = replayMetadata(backup)
+  const { backupFolder: folder, nowMs, allowsDisagreement = false } = request
+  const point = choosePoint({ disk, folder }, request)
+  const { base, journal } = point
+  const { backup, old } = metadataOf(point, request)
   const locked: ClusterPlan = old.state.access.locked ? { ...plan, locked: true } : plan
-  const restoration = restorationOf(backup, old, locked, nowMs)
+  const restoration = restorationOf({ point, backup, old }, locked, nowMs)
   // Refuse a wrong clock now, instead of on each machine after it has copied the partition.
-  for (const { topic, shard } of partitionsOf(backup, old)) {
+  for (const { topic, shard } of partitionsIn(base, logsOfPoint(point), old)) {
     const { partition } = shard.shard
     restoredOffset({ topic, partition, restoreTimeMs: nowMs }, shard.end.endOffset)
   }
-  const disagreement = disagreementIn(backup, old)
+  const disagreement = isReadWhole(point) ? disagreementIn(base, old) : undefined
   if (disagreement !== undefined && !allowsDisagreement) {
     const detail = `${disagreement}; choose another backup, or add --yes to restore ${backup.manifest.id} anyway`
     throw new QuorateError('QUORATE_BACKUP_DAMAGED', detail)
@@ -85,6 +108,7 @@ export function planRestore(
   const restore: PlanRestore = {
     backupId: backup.manifest.id,
     manifestSha256: backup.sha256,
+    ...(journal && { point: { name: journal.name, sha256: journal.sha256 } }),
     metadataSha256: sha256Of(restored),
     timeMs: nowMs,
     origins: [...(source.restore?.origins ?? []), origin],
@@ -93,18 +117,27 @@ export function planRestore(
   return { plan: { ...locked, restore }, summary }
 }
 
-/** Opens the backup that the plan names. Throws unless it gives the metadata that the plan expects. */
+/** Opens the restore point that the plan names. Throws unless it gives the metadata that the plan expects. */
 export function openRestoration(
   from: BackupFolder,
   plan: PublicPlan,
   restore: PlanRestore,
+  unpacking: Pick<RestoreRequest, 'scratch' | 'progress'>,
 ): Restoration {
-  const backup = openBackup(from, restore.backupId)
-  if (backup.sha256 !== restore.manifestSha256) {
-    const detail = `backup ${restore.backupId} in ${from.folder} differs from the one for which the cluster plan was written; copy that backup to this machine`
-    throw new QuorateError('QUORATE_BACKUP_FOREIGN', detail)
+  const differs = (what: string): QuorateError => {
+    const detail = `${what} in ${from.folder} differs from the one for which the cluster plan was written; copy that backup to this machine`
+    return new QuorateError('QUORATE_BACKUP_FOREIGN', detail)
   }
-  const restoration = restorationOf(backup, replayMetadata(backup), plan, restore.timeMs)
+  const base = openBackup(from, restore.backupId)
+  if (base.sha256 !== restore.manifestSha256) throw differs(`backup ${restore.backupId}`)
+  const journal = restore.point && readPoint(from, restore.point.name)
+  if (journal?.sha256 !== restore.point?.sha256) throw differs(`restore point ${journal?.name}`)
+  const point = { base, journal }
+  const restoration = restorationOf(
+    { point, ...metadataOf(point, unpacking) },
+    plan,
+    restore.timeMs,
+  )
   if (sha256Of(restoration.restored) !== restore.metadataSha256) {
     const detail =
       'the cluster plan was edited, or written by another version of quorate; write a new plan, and format every node from it with the same version'
@@ -113,14 +146,37 @@ export function openRestoration(
   return restoration
 }
 
+function metadataOf(
+  point: RestorePoint,
+  { scratch, progress }: Pick<RestoreRequest, 'scratch' | 'progress'>,
+): Pick<Restoration, 'backup' | 'old'> {
+  if (point.journal === undefined) return { backup: point.base, old: replayMetadata(point.base) }
+  if (scratch === undefined) throw new Error('a point in the journal needs a scratch directory')
+  try {
+    const backup = unpackPoint(point, {
+      scratch,
+      wanted: new Set([metadataKey]),
+      ...(progress && { progress }),
+    })
+    return { backup, old: replayMetadata(backup) }
+  } finally {
+    removeScratch(scratch)
+  }
+}
+
+function isReadWhole({ base, journal }: RestorePoint): boolean {
+  if (journal !== undefined || bucketOf(base.disk) !== undefined) return false
+  const catalog = readCatalog(base)
+  return catalog instanceof DamagedFileError || !catalog.hasJournal
+}
+
 function restorationOf(
-  backup: Backup,
-  old: MetadataMachine,
+  { point, backup, old }: Pick<Restoration, 'point' | 'backup' | 'old'>,
   plan: PublicPlan,
   restoreTimeMs: number,
 ): Restoration {
   const times = { cutTimeMs: cutTimeOf(backup.manifest), restoreTimeMs }
-  return { ...times, backup, old, restored: restoredMetadata(old, plan, times) }
+  return { ...times, point, backup, old, restored: restoredMetadata(old, plan, times) }
 }
 
 /** Returns the time at which the backup's history ends. For a salvaged backup, that is the time of its newest entry. */
@@ -133,12 +189,13 @@ function sha256Of(metadata: MetadataMachine): string {
   return createHash('sha256').update(metadata.snapshot()).digest('hex')
 }
 
-function summaryOf({ backup, old, restored, cutTimeMs }: Restoration): RestoreSummary {
+function summaryOf({ point, backup, old, restored, cutTimeMs }: Restoration): RestoreSummary {
   const topics = old.clientTopics()
   return {
     backupId: backup.manifest.id,
     oldClusterId: old.clusterId,
     cutTimeMs,
+    ...(point.journal && { pointTimeMs: timeOfPoint(point) }),
     isSalvaged: backup.manifest.kind === 'salvaged',
     wasLocked: old.state.access.locked,
     topics: topics.length,

@@ -11,30 +11,39 @@ import type { SalvageResult } from '@quorate/backup/salvage/salvage'
 import { limits } from '@quorate/node/limits/limits'
 import { counted, durationText, roughSizeText } from '@quorate/node/text/units'
 import { backupTimeLevel, callOperation, requesterOf } from '@quorate/protocol/private'
+import { Option } from 'commander'
 import { durationMs } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
 import { InterruptedError, UsageError } from '../common/errors.ts'
-import { printResult } from '../common/output.ts'
+import { type OutputFormat, printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
+import { becomeChild, childFlag, tellParent } from './child.ts'
 import { type BackupTarget, withBackupTarget } from './folder.ts'
 import { keepOf } from './keep.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
-import { type ProgressBar, progressBar } from './progress.ts'
+import { progressBar } from './progress.ts'
 import { bytesPerSecondOf } from './rate.ts'
 import { historyLines, reportLines } from './report-text.ts'
+import { timerHost, waitingNotes } from './waiting.ts'
 
 interface CreateOptions extends ClientOptions {
+  readonly asChild?: true
+  readonly every?: string
   readonly keep?: string
   readonly rate: string
   readonly maxPause: string
   readonly partial?: true
 }
 
-type Settings = Pick<OnlineBackupOptions, 'keep' | 'partial' | 'bytesPerSecond' | 'pauseMs'>
+type Settings = Pick<
+  OnlineBackupOptions,
+  'keep' | 'partial' | 'bytesPerSecond' | 'pauseMs' | 'hasJournal'
+>
 
-/** A wait shorter than this is usually an election, and is not mentioned. */
-const quietMs = 3000
+const everyMsMin = 1000
+/** Points that are further apart than this are better taken by a scheduled job, and full backups would be late. */
+const everyMsMax = 3_600_000
 const damageLinesMax = 10
 const salvageFlags = ['data', 'keep', 'partial', 'output']
 
@@ -42,6 +51,10 @@ export function defineCreate(backup: CliCommand): void {
   backup
     .command('create <dir>')
     .description('add a consistent, incremental backup of a running cluster to a directory')
+    .option(
+      '--every <duration>',
+      'keep running, and store a restore point at this interval, from 1s to 1h; SIGTERM stores a last one',
+    )
     .option(
       '--keep <limit>',
       'number of backups to keep, or a duration such as 14d within which everything stays restorable; the rest is removed after a successful run',
@@ -60,11 +73,13 @@ export function defineCreate(backup: CliCommand): void {
       '--partial',
       'keep what can be read of a partition that has no leader, is damaged or is not on the node, and label the backup salvaged',
     )
+    .addOption(new Option(childFlag).hideHelp())
     .clientOptions()
     .dataOption(
       'after a majority of the disks is lost: read this stopped node instead of a cluster, and label the backup salvaged',
     )
     .example('quorate backup create /backups/prod --keep 48')
+    .example('quorate backup create s3://acme/prod --every 5s --keep 14d')
     .action(runCreate)
 }
 
@@ -74,11 +89,23 @@ async function runCreate(
   command: CliCommand,
 ): Promise<void> {
   if (options.data !== undefined) return runSalvage(folder, options.data, options, command)
-  const settings = {
+  const isChild = options.asChild === true && becomeChild()
+  const settings: Settings = {
+    ...(isChild && { hasJournal: true }),
     keep: keepOf(options.keep),
     bytesPerSecond: bytesPerSecondOf(options.rate),
     pauseMs: pauseMsOf(options.maxPause),
     partial: options.partial,
+  }
+  if (options.every !== undefined && !isChild) {
+    const { bytesPerSecond, pauseMs, keep } = settings
+    const everyMs = everyMsOf(options.every, options)
+    const { runContinuously } = await import('./continuous.ts')
+    return runContinuously(
+      folder,
+      { everyMs, bytesPerSecond, pauseMs, prunes: keep !== undefined },
+      options,
+    )
   }
   const result = await withBackupTarget(folder, (to) => {
     const signal = to.interruption()
@@ -87,6 +114,11 @@ async function runCreate(
       throw new InterruptedError('no backup was added, and the next run reuses what was copied')
     })
   })
+  printCreated(result, isChild ? 'table' : options.output)
+  if (isChild) await tellParent(result)
+}
+
+function printCreated(result: BackupResult, output: OutputFormat): void {
   const { backup, readBytes, reusedBytes, shortLogs, pruned, damage } = result
   const summary = summaryOf(backup.manifest)
   const report = reportIn(backup.manifest)
@@ -108,9 +140,22 @@ async function runCreate(
   ]
   const removed = pruned?.removedBackups ?? []
   const json = { ...summary, readBytes, reusedBytes, incomplete, removed, report }
-  printResult(options.output, json, lines.map(printable).join('\n'))
+  printResult(output, json, lines.map(printable).join('\n'))
   warnOfDamage(damage, pruned)
   failIfNotPruned(pruned)
+}
+
+function everyMsOf(text: string, { partial }: CreateOptions): number {
+  const everyMs = durationMs('--every', text)
+  if (everyMs < everyMsMin || everyMs > everyMsMax)
+    throw new UsageError(
+      `--every must be 1s to 1h, not ${text}; for rarer backups, run the command without --every from a timer`,
+    )
+  if (partial)
+    throw new UsageError(
+      '--every stores only consistent restore points; run the command once with --partial instead',
+    )
+  return everyMs
 }
 
 /** Returns undefined for the default, which older nodes accept only if the request leaves it out. */
@@ -184,7 +229,7 @@ function warnOfDamage(damage: readonly FoundDamage[], pruned: Pruned | undefined
     )
 }
 
-function createdLine({ id, kind, partitions, sizeBytes }: BackupSummary): string {
+function createdLine({ id, kind, partitions, sizeBytes }: Required<BackupSummary>): string {
   return `created ${id}: ${kind}, ${counted(partitions, 'partition')}, ${roughSizeText(sizeBytes)}`
 }
 
@@ -201,7 +246,8 @@ function backUpOnline(
       const lock = await to.lock()
       try {
         const result = await copyCluster(to, settings, admin, lock, signal)
-        await reportDone(admin, result.backup.manifest, signal)
+        // The journal reports for its full backups, because their success alone must not silence the alert.
+        if (!settings.hasJournal) await reportDone(admin, result.backup.manifest, signal)
         return result
       } finally {
         lock.release()
@@ -242,11 +288,7 @@ async function copyCluster(
     disk,
     folder,
     lock,
-    host: {
-      monotonicMs: () => performance.now(),
-      setTimer: (fire, delayMs) => setTimeout(fire, delayMs),
-      clearTimer: (timer) => clearTimeout(timer as NodeJS.Timeout),
-    },
+    host: timerHost,
     request: requesterOf(admin),
     progress: (doneBytes, totalBytes) => {
       notes.progressed()
@@ -265,24 +307,6 @@ async function copyCluster(
       reject(signal.reason)
     })
   }).finally(() => bar.clear())
-}
-
-/** Prints what the backup is waiting for, once for each obstacle, and only if the wait lasts. */
-function waitingNotes(bar: ProgressBar): { waiting(obstacle: string): void; progressed(): void } {
-  const told = new Set<string>()
-  let sinceMs: number | undefined
-  return {
-    waiting(obstacle) {
-      sinceMs ??= performance.now()
-      if (performance.now() - sinceMs < quietMs || told.has(obstacle)) return
-      told.add(obstacle)
-      bar.clear()
-      process.stderr.write(`waiting: ${printable(obstacle)}\n`)
-    },
-    progressed() {
-      sinceMs = undefined
-    },
-  }
 }
 
 function prunedLines(pruned: Pruned | undefined): string[] {

@@ -7,6 +7,9 @@ import {
   chooseBackup,
   readBackup,
 } from '@quorate/backup/files/reader'
+import type { PointLog } from '@quorate/backup/journal/header'
+import { lastPointName, timeOfName } from '@quorate/backup/journal/names'
+import { type JournalPoint, readPoint } from '@quorate/backup/journal/points'
 import { roughSizeText } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
 import { kafkaTopicName } from '@quorate/protocol/private'
@@ -18,15 +21,16 @@ import { withBackupFolder } from './folder.ts'
 /** A backup as the commands print it. */
 export interface BackupSummary {
   readonly id: string
-  readonly kind: BackupManifest['kind']
+  /** A `point` is a restore point in the journal, and its id is the name of its object. */
+  readonly kind: BackupManifest['kind'] | 'point'
   /** The time of the cut, in UTC. */
   readonly time: string
   readonly clusterId: string
   readonly level: number
   readonly topics: number
   readonly partitions: number
-  /** The size of all files that the backup needs. Backups share most of their files. */
-  readonly sizeBytes: number
+  /** The size of all files that the backup needs. Backups share most of their files. It is unknown for a point. */
+  readonly sizeBytes?: number
 }
 
 interface ListOptions {
@@ -42,7 +46,9 @@ interface Unreadable {
 export function defineList(backup: CliCommand): void {
   backup
     .command('ls <dir>')
-    .description('list the backups in a directory, oldest first; exits with 1 if one is unreadable')
+    .description(
+      'list the backups in a directory, oldest first, and its latest restore point; exits with 1 if one is unreadable',
+    )
     .outputOption()
     .example('quorate backup ls /backups/prod')
     .action((folder: string, options: ListOptions) =>
@@ -53,11 +59,21 @@ export function defineList(backup: CliCommand): void {
 function list(from: BackupFolder, options: ListOptions): void {
   // This fails if there is no backup, so that a mistyped path does not look like an empty list.
   chooseBackup(from)
-  const backups = backupIds(from).map((id) => describe(from, id))
+  const backups = backupIds(from).map((id) =>
+    describe(id, () => summaryOf(readBackup(from, id).manifest)),
+  )
+  const latest = lastPointName(from)
+  if (latest !== undefined) {
+    const point = describe(latest, () => pointSummaryOf(readPoint(from, latest)))
+    const later = backups.findIndex(
+      (each) => 'time' in each && 'time' in point && each.time > point.time,
+    )
+    backups.splice(later < 0 ? backups.length : later, 0, point)
+  }
   printList(options.output, backups, (each) => {
     const known = each.kind === 'unreadable' ? undefined : each
     const { time, topics, partitions } = known ?? {}
-    const size = known && roughSizeText(known.sizeBytes)
+    const size = known?.sizeBytes === undefined ? undefined : roughSizeText(known.sizeBytes)
     return { id: each.id, time, kind: each.kind, topics, partitions, size }
   })
   for (const each of backups) {
@@ -67,8 +83,25 @@ function list(from: BackupFolder, options: ListOptions): void {
   }
 }
 
-export function summaryOf(manifest: BackupManifest): BackupSummary {
-  const { id, kind, timeMs, clusterId, level, shards } = manifest
+export function summaryOf(manifest: BackupManifest): Required<BackupSummary> {
+  return { ...commonFields(manifest, manifest.shards), sizeBytes: sizeOf(manifest.shards) }
+}
+
+export function pointSummaryOf(point: JournalPoint): BackupSummary {
+  const { name, logs } = point
+  return commonFields({ ...point, id: name, kind: 'point', timeMs: timeOfName(name) }, logs)
+}
+
+function commonFields(
+  {
+    id,
+    kind,
+    timeMs,
+    clusterId,
+    level,
+  }: Pick<BackupSummary, 'id' | 'kind' | 'clusterId' | 'level'> & { readonly timeMs: number },
+  shards: readonly PointLog[],
+): BackupSummary {
   const listed = shards.filter(({ topic }) => topic !== kafkaTopicName)
   return {
     id,
@@ -79,13 +112,12 @@ export function summaryOf(manifest: BackupManifest): BackupSummary {
     // One of the shards is the metadata.
     topics: new Set(listed.map(({ shard }) => shard.topicId)).size - 1,
     partitions: listed.length - 1,
-    sizeBytes: sizeOf(shards),
   }
 }
 
-function describe(from: BackupFolder, id: string): BackupSummary | Unreadable {
+function describe(id: string, read: () => BackupSummary): BackupSummary | Unreadable {
   try {
-    return summaryOf(readBackup(from, id).manifest)
+    return read()
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
     const { code, message } = error

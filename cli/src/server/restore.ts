@@ -9,15 +9,15 @@ import type { ClusterPlan } from '@quorate/node/storage/folder/plan'
 import { counted, roughDurationText } from '@quorate/node/text/units'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { withBackupFolder } from '../backup/folder.ts'
+import { type PointFlags, pointChoiceOf, withScratch } from '../backup/point.ts'
 import { progressBar } from '../backup/progress.ts'
 import { reportLines } from '../backup/report-text.ts'
 import { confirmByName } from '../common/confirm.ts'
 import { GuidedError } from '../common/errors.ts'
 import { printable } from '../common/text.ts'
 
-export interface BackupChoice {
+export interface BackupChoice extends PointFlags {
   readonly backup: string
-  readonly backupId?: string | undefined
   readonly yes?: boolean | undefined
 }
 
@@ -36,15 +36,19 @@ export function withBackup(fresh: ClusterPlan, choice: BackupChoice): Promise<Pl
 async function planFrom(
   from: BackupFolder,
   fresh: ClusterPlan,
-  { backupId, yes = false }: BackupChoice,
+  { yes = false, ...flags }: BackupChoice,
 ): Promise<PlannedRestore> {
+  const bar = progressBar()
   const request = {
     backupFolder: from.folder,
-    backupId,
+    ...pointChoiceOf(flags),
+    progress: (done: number, total: number) => bar.show('reading the journal', done, total),
     nowMs: Date.now(),
     allowsDisagreement: yes,
   }
-  const { plan, summary } = planRestore(from.disk, fresh, request)
+  const { plan, summary } = await withScratch(from, (scratch) =>
+    planRestore(from.disk, fresh, { ...request, scratch }),
+  ).finally(() => bar.clear())
   if (summary.isSalvaged && !yes) {
     const { manifest } = openBackup(from, summary.backupId)
     const report = reportIn(manifest)
@@ -68,10 +72,14 @@ const twoNodesWarning =
   '! a cluster of 2 nodes cannot survive the failure of a node; write a plan with 3 nodes, or add a third later with quorate cluster add-node'
 
 function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
-  const { backupId, oldClusterId, cutTimeMs, topics, users, reduced } = summary
-  const time = new Date(cutTimeMs).toISOString()
+  const { backupId, oldClusterId, cutTimeMs, pointTimeMs, topics, users, reduced } = summary
+  const time = new Date(pointTimeMs ?? cutTimeMs).toISOString()
+  const contents = `${counted(topics, 'topic')} of cluster ${oldClusterId}`
   return [
-    `the plan restores backup ${backupId}: ${counted(topics, 'topic')} of cluster ${oldClusterId}, as of ${time}`,
+    pointTimeMs === undefined
+      ? `the plan restores backup ${backupId}: ${contents}, as of ${time}`
+      : `the plan restores a restore point after backup ${backupId}: ${contents}, as of ${time}`,
+    `! that was ${roughDurationText(Math.max(0, Date.now() - Date.parse(time)))} ago, and the new cluster will lack everything after it`,
     ...(summary.isSalvaged ? [`! the backup was salvaged, so ${salvagedMeans}`] : []),
     ...(summary.disagreement === undefined ? [] : [`! ${printable(summary.disagreement)}`]),
     ...(plan.nodes.length === 2 ? [twoNodesWarning] : []),

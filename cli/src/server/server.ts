@@ -55,11 +55,17 @@ interface FormatOptions extends Partial<FabricFlags> {
   readonly tlsName?: readonly string[]
   readonly backup?: string
   readonly backupId?: string
+  readonly at?: string
   readonly yes?: boolean
 }
 
 export function define(server: CliCommand): void {
   server.example('quorate server start --data /var/lib/quorate/n1')
+  defineFormat(server)
+  defineStart(server)
+}
+
+function defineFormat(server: CliCommand): void {
   const format = server
     .command('format')
     .description(
@@ -93,7 +99,14 @@ export function define(server: CliCommand): void {
       '--backup <dir>',
       'restore a backup from this directory; give it with --new-plan, and again with --plan for each node of that plan',
     )
-    .option('--backup-id <id>', 'with --new-plan: the backup to restore (default: the latest)')
+    .option(
+      '--backup-id <id>',
+      'with --new-plan: the backup to restore (default: the latest restore point)',
+    )
+    .option(
+      '--at <time>',
+      'with --new-plan: restore the last restore point at or before this time, or an age such as -1h',
+    )
     .option(
       '--yes',
       'restore a salvaged backup, or one whose logs disagree about a transaction, without asking',
@@ -109,6 +122,9 @@ export function define(server: CliCommand): void {
   const overFabric =
     'with --plan: ask the other nodes through these NATS servers whether this node has run before (QUORATE_FABRIC)'
   for (const option of fabricOptions(overFabric)) format.addOption(option)
+}
+
+function defineStart(server: CliCommand): void {
   const start = server
     .command('start')
     .description('run a formatted node until SIGTERM or SIGINT')
@@ -127,10 +143,10 @@ export function define(server: CliCommand): void {
 /** Writes the plan of a new cluster, or formats one data directory from a plan. Only `askPeers` uses the network. */
 export async function runFormat(options: FormatOptions, askPeers?: AskPeers): Promise<void> {
   const { newPlan: newFile, nodes, secure = false, plan: file, node, data, tlsName } = options
-  const { backup, backupId } = options
-  if (backupId !== undefined && (backup === undefined || newFile === undefined))
+  const { backup, backupId, at } = options
+  if ((backupId ?? at) !== undefined && (backup === undefined || newFile === undefined))
     throw new UsageError(
-      'give --backup-id with --new-plan and --backup; the plan then names the backup',
+      `give ${at === undefined ? '--backup-id' : '--at'} with --new-plan and --backup; the plan then names the backup`,
     )
   if (newFile !== undefined && nodes !== undefined && (file ?? node ?? data) === undefined) {
     if (tlsName !== undefined)
@@ -192,7 +208,7 @@ function foundingNodes(addresses: readonly string[], zones: string | undefined):
 async function writePlan(
   file: string,
   nodes: readonly NewNode[],
-  { secure: isSecure = false, backup, backupId, yes }: FormatOptions,
+  { secure: isSecure = false, backup, backupId, at, yes }: FormatOptions,
 ): Promise<void> {
   let plan: ClusterPlan = randomPlan(nodes)
   if (isSecure) {
@@ -203,7 +219,7 @@ async function writePlan(
   const restore =
     backup === undefined
       ? undefined
-      : await (await import('./restore.ts')).withBackup(plan, { backup, backupId, yes })
+      : await (await import('./restore.ts')).withBackup(plan, { backup, backupId, at, yes })
   plan = restore?.plan ?? plan
   try {
     createSecretFile(file, jsonText(plan))
@@ -256,7 +272,7 @@ async function formatFrom(
     `formatted ${data} for node ${node} of cluster ${plan.clusterId}\n` +
       (backup === undefined
         ? ''
-        : `restored its replicas from backup ${plan.restore?.backupId}\n`) +
+        : `restored its replicas from backup ${plan.restore?.backupId}${plan.restore?.point ? ' and its journal' : ''}\n`) +
       (text === undefined ? '' : certificateReport(writeNodeCertificate(data, text), text)) +
       note,
   )

@@ -65,7 +65,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'files-reused-unchecked',
     harm: 'a backup reuses stored entries that the cluster has overwritten',
-    patches: [inBackup('online/log-copy')('sameChain(point.chain, mark.chain)', 'true')],
+    patches: [inBackup('online/reusing-copy')('sameChain(point.chain, mark.chain)', 'true')],
     says: /was never committed|healed cluster cannot be backed up/,
   },
   {
@@ -112,8 +112,8 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a restored cluster has the id of the old one',
     patches: [
       inBackup('restore/restore-plan')(
-        '  const old = replayMetadata(backup)\n',
-        '  const old = replayMetadata(backup)\n  plan = { ...plan, clusterId: old.clusterId }\n',
+        '  const { backup, old } = metadataOf(point, request)\n',
+        '  const { backup, old } = metadataOf(point, request)\n  plan = { ...plan, clusterId: old.clusterId }\n',
       ),
     ],
     says: /has the id of the old cluster/,

@@ -17,6 +17,8 @@ export const restoreSchema = s.inline({
   backupId: s.text,
   /** The SHA-256 of the backup's manifest, as 64 hex digits. */
   manifestSha256: s.hex(64),
+  /** The restore point in the journal that follows the backup, with the SHA-256 of that object's header. */
+  point: s.optional(s.inline({ name: s.text, sha256: s.hex(64) })),
   /** The SHA-256 of the new cluster's first metadata state. Every founding node must derive this state. */
   metadataSha256: s.hex(64),
   /** The time of the restore, in milliseconds since 1970. */

@@ -1,0 +1,80 @@
+// Finds out where a new command goes on with the journal. The directory is the command's only durable state.
+import { metadataKey, shardKey } from '@quorate/node/storage/log/log-entry'
+import { QuorateError } from '@quorate/protocol'
+import { orDamage, readCatalog } from '../files/catalog.ts'
+import { type BackupFolder, DamagedFileError } from '../files/layout.ts'
+import type { BackupManifest } from '../files/manifest.ts'
+import { presentIds, readBackup } from '../files/reader.ts'
+import { journalHours, lastPointName, namesOfHour, timeOfName } from '../journal/names.ts'
+import { baseOf, isPartlyAfter, readPoint } from '../journal/points.ts'
+import type { ChainEnd } from './journal-writer.ts'
+
+export interface JournalStart {
+  readonly end: ChainEnd
+  /** The newest consistent backup. */
+  readonly backup: BackupManifest
+  /** True if a manifest is damaged, which blocks pruning. */
+  readonly hasDamagedManifest: boolean
+}
+
+/**
+ * Returns the newest point, or the newest consistent backup if that is later or the point is unusable. Returns
+ * undefined if a backup must be taken first. Throws QUORATE_BACKUP_FOREIGN for the directory of another cluster.
+ */
+export function findJournalStart(
+  from: BackupFolder,
+  clusterId: string,
+  warn: (text: string) => void,
+): JournalStart | undefined {
+  const catalog = readCatalog(from)
+  if (catalog instanceof DamagedFileError) return undefined
+  if (catalog.clusterId !== clusterId) {
+    const detail = `${from.folder} holds backups of cluster ${catalog.clusterId}, but this is cluster ${clusterId}`
+    throw new QuorateError('QUORATE_BACKUP_FOREIGN', detail)
+  }
+  if (!catalog.hasJournal) return undefined
+  let backup: BackupManifest | undefined
+  let hasDamagedManifest = false
+  for (const id of presentIds(from)) {
+    const read = orDamage(() => readBackup(from, id))
+    if (read instanceof DamagedFileError) hasDamagedManifest = true
+    else if (read.manifest.kind === 'consistent') backup = read.manifest
+  }
+  return backup && { end: chainEnd(from, backup, warn), backup, hasDamagedManifest }
+}
+
+function chainEnd(
+  from: BackupFolder,
+  backup: BackupManifest,
+  warn: (text: string) => void,
+): ChainEnd {
+  const timeMs = Math.max(newestTime(from), backup.timeMs)
+  const name = lastPointName(from)
+  try {
+    const point = name === undefined ? undefined : readPoint(from, name)
+    if (point !== undefined && !isPartlyAfter(backup.shards, point.logs)) {
+      baseOf(from, point)
+      const { firstMetadataIndex, logs } = point
+      return { previous: name, firstMetadataIndex, timeMs, logs }
+    }
+  } catch (error) {
+    if (!(error instanceof QuorateError) || !unusableCodes.has(error.code)) throw error
+    warn(`${error.detail}; the journal goes on from backup ${backup.id}`)
+  }
+  const metadata = backup.shards.find(({ shard }) => shardKey(shard) === metadataKey)
+  const firstMetadataIndex = metadata?.end.index ?? 0
+  return { previous: undefined, firstMetadataIndex, timeMs, logs: backup.shards }
+}
+
+const unusableCodes: ReadonlySet<string> = new Set([
+  'QUORATE_BACKUP_DAMAGED',
+  'QUORATE_BACKUP_NOT_FOUND',
+])
+
+function newestTime(from: BackupFolder): number {
+  for (const hour of journalHours(from).reverse()) {
+    const name = namesOfHour(from, hour).at(-1)
+    if (name !== undefined) return timeOfName(name)
+  }
+  return 0
+}

@@ -1,0 +1,254 @@
+// Runs `backup create --every`. It stores a restore point at each interval, starts a full backup when one is due, and
+// tells the cluster once a minute how far it has got. It gives up if it makes no progress for five minutes, so that
+// whatever supervises the command notices.
+import { CancellableScope, type ScopeOwner } from '@quorate/node/scheduling/cancellable-scope'
+import { race, resultOf, sleep, type Task, waitFor } from '@quorate/node/scheduling/task'
+import { type ErrorCode, QuorateError } from '@quorate/protocol'
+import { backupTimeLevel } from '@quorate/protocol/private'
+import { sizeOf } from '../files/manifest.ts'
+import type { PointCut } from '../journal/header.ts'
+import { timeOfName } from '../journal/names.ts'
+import { type Listing, listLogs } from '../online/listing.ts'
+import {
+  BackupRun,
+  type BackupRunOptions,
+  incomplete,
+  isFinal,
+  obstacleOf,
+  retryMs,
+} from '../online/run.ts'
+import { BackupSchedule, type BackupScheduleOptions } from './backup-schedule.ts'
+import { findJournalStart, type JournalStart } from './chain-end.ts'
+import { JournalWriter, type JournalWriterOptions } from './journal-writer.ts'
+import { type RoundOptions, Rounds } from './rounds.ts'
+
+export interface ContinuousOptions
+  extends Omit<JournalWriterOptions, 'clusterId'>,
+    Omit<RoundOptions, 'stored'>,
+    BackupScheduleOptions,
+    BackupRunOptions {
+  /** The time from one cut to the next. */
+  readonly everyMs: number
+  /** The time between two calls of `backup-done`. The default is a minute. */
+  readonly reportEveryMs?: number | undefined
+  /** True if full backups remove older ones. */
+  readonly prunes?: boolean | undefined
+  /** Called for each object once it is stored. Only a restore point has a cut. */
+  stored?(object: { readonly name: string; readonly sizeBytes: number }, cut?: PointCut): void
+  /** Called after each successful round, even if nothing had changed. `pointMs` is the time of the newest point. */
+  upToDate?(pointMs: number): void
+}
+
+/** The value is the time of the last restore point. */
+export type ContinuousOutcome = { readonly value: number } | { readonly error: unknown }
+
+export interface RunningJournal {
+  /** Stores a last point, whose cut begins after this call, and then calls `done`. */
+  finish(): void
+  /** Ends at once, and does not call `done`. The caller must stop a full backup that is in progress. */
+  stop(): void
+}
+
+/** The command fails if its rounds have failed for this long, and nothing was stored meanwhile. */
+export const stalledMs = 300_000
+/** The time for the last point. Kubernetes kills a process 30 seconds after SIGTERM. */
+export const finishMs = 25_000
+/** The errors that no later round would avoid, besides those of `isFinal`. */
+const finalCodes: ReadonlySet<ErrorCode> = new Set([
+  'QUORATE_BACKUP_FOREIGN',
+  'QUORATE_FORMAT_VERSION',
+  'QUORATE_WRONG_CLUSTER',
+])
+
+/** Starts the journal, and calls `done` once when it has finished or failed. */
+export function backUpContinuously(
+  options: ContinuousOptions,
+  done: (outcome: ContinuousOutcome) => void,
+): RunningJournal {
+  return new ContinuousBackup(options, done)
+}
+
+class ContinuousBackup implements RunningJournal {
+  readonly #options: ContinuousOptions
+  readonly #done: (outcome: ContinuousOutcome) => void
+  readonly #run: BackupRun
+  readonly #scope: CancellableScope
+  #writer: JournalWriter | undefined
+  /** The time of the newest restore point. */
+  #pointMs = 0
+  #level = 0
+  #isFinishing = false
+  /** Ends the current wait for the next round. */
+  #wake: (() => void) | undefined
+  /** The monotonic time at which a failure was first seen since an object was stored. */
+  #failingSinceMs: number | undefined
+  /** The monotonic time at which the current round began, or last copied something. */
+  #activeAtMs = 0
+  #reportedAtMs = Number.NEGATIVE_INFINITY
+  #obstacle = 'the cluster or the backup directory was too slow'
+
+  constructor(options: ContinuousOptions, done: (outcome: ContinuousOutcome) => void) {
+    this.#options = options
+    this.#done = done
+    this.#run = new BackupRun({ ...options, waiting: (obstacle) => this.#waiting(obstacle) })
+    // Disks and full backups call back even after the end, so the run alone could not stop the task.
+    const { host } = options
+    const owner: ScopeOwner = {
+      monotonicMs: () => host.monotonicMs(),
+      setTimer(delayMs, run) {
+        const timer = host.setTimer(run, delayMs)
+        return () => host.clearTimer(timer)
+      },
+      enter: (run) => run(),
+    }
+    this.#scope = new CancellableScope(owner, (error) => this.#end({ error }))
+    this.#scope.start(this.#main(), () => this.#end({ value: this.#pointMs }))
+  }
+
+  finish(): void {
+    if (this.#isFinishing || this.#run.hasEnded) return
+    this.#isFinishing = true
+    if (this.#writer === undefined) {
+      const detail =
+        'the command was stopped before its first restore point; the next run reuses what was copied'
+      this.#end({ error: incomplete(detail) })
+      return
+    }
+    this.#run.after(finishMs, () => {
+      const detail = `no last restore point was stored within ${finishMs / 1000} seconds: ${this.#obstacle}`
+      this.#end({ error: incomplete(detail) })
+    })
+    this.#wake?.()
+  }
+
+  stop(): void {
+    this.#run.end()
+    this.#scope.cancel()
+    try {
+      this.#writer?.rollBack()
+    } catch {
+      // The next command deletes the temporary file.
+    }
+  }
+
+  #end(outcome: ContinuousOutcome): void {
+    // Only the caller's own `done` can cause a second call, by throwing.
+    if (this.#run.hasEnded && 'error' in outcome) throw outcome.error
+    this.stop()
+    this.#done(outcome)
+  }
+
+  *#main(): Task {
+    const options = this.#options
+    const { rounds, schedule } = yield* this.#open()
+    for (let dueMs = this.#run.monotonicMs(); ; ) {
+      let isLast = false
+      try {
+        yield* this.#waitForCut(rounds, dueMs)
+        isLast = this.#isFinishing
+        this.#activeAtMs = this.#run.monotonicMs()
+        dueMs = this.#activeAtMs + options.everyMs
+        const timeMs = yield* rounds.takePoint()
+        this.#failingSinceMs = undefined
+        options.upToDate?.(this.#pointMs)
+        if (!this.#isFinishing) schedule.startIfDue(timeMs)
+        yield* this.#report(timeMs, schedule.problem(timeMs), isLast)
+        if (isLast) return
+      } catch (error) {
+        yield* this.#backOff(error)
+        dueMs = this.#run.monotonicMs()
+      }
+    }
+  }
+
+  *#open(): Task<{ readonly rounds: Rounds; readonly schedule: BackupSchedule }> {
+    const options = this.#options
+    const { listing, start } = yield* this.#findStart()
+    const { end, backup, hasDamagedManifest } = start
+    const schedule = new BackupSchedule(options, this.#run, {
+      timeMs: backup.timeMs,
+      sizeBytes: sizeOf(backup.shards),
+      isPruningBlocked: hasDamagedManifest && options.prunes === true,
+    })
+    const writer = new JournalWriter({ ...options, clusterId: listing.clusterId }, end)
+    this.#writer = writer
+    this.#pointMs = end.previous === undefined ? backup.timeMs : timeOfName(end.previous)
+    this.#level = backup.level
+    const stored: RoundOptions['stored'] = (object, cut) => {
+      this.#failingSinceMs = undefined
+      schedule.addJournalBytes(object.sizeBytes)
+      if (cut !== undefined) [this.#pointMs, this.#level] = [timeOfName(object.name), cut.level]
+      options.stored?.(object, cut)
+    }
+    const progress = (doneBytes: number, totalBytes: number): void => {
+      this.#activeAtMs = this.#run.monotonicMs()
+      options.progress?.(doneBytes, totalBytes)
+    }
+    const rounds = new Rounds({ ...options, stored, progress }, this.#run, listing, { writer, end })
+    return { rounds, schedule }
+  }
+
+  /** A failure here ends the command, because it is most likely a mistake that the operator should see at once. */
+  *#findStart(): Task<{ readonly listing: Listing; readonly start: JournalStart }> {
+    const options = this.#options
+    for (let hasBackup = false; ; hasBackup = true) {
+      const listing = yield* listLogs(this.#run)
+      const start = findJournalStart(options, listing.clusterId, options.warn)
+      if (start !== undefined) return { listing, start }
+      if (hasBackup) throw incomplete(`${options.folder} lacks the backup that was just taken`)
+      yield* resultOf((resume) => options.takeBackup(resume))
+    }
+  }
+
+  *#waitForCut(rounds: Rounds, dueMs: number): Task {
+    const isDue = (): boolean => this.#isFinishing || this.#run.monotonicMs() >= dueMs
+    if (rounds.leadMs > 0) {
+      yield* this.#sleepUntil(dueMs - rounds.leadMs)
+      if (!isDue()) yield* rounds.copyAhead(isDue)
+    }
+    yield* this.#sleepUntil(dueMs)
+  }
+
+  *#sleepUntil(atMs: number): Task {
+    const delayMs = Math.ceil(atMs - this.#run.monotonicMs())
+    if (this.#isFinishing || delayMs <= 0) return
+    const woken = waitFor((resume) => {
+      this.#wake = resume
+    })
+    yield* race<unknown>(woken, sleep(delayMs))
+    this.#wake = undefined
+  }
+
+  /** Waits before another round. Throws instead if the error is final, or if the rounds have failed for too long. */
+  *#backOff(error: unknown): Task {
+    if (!(error instanceof QuorateError) || isFinal(error) || finalCodes.has(error.code))
+      throw error
+    this.#waiting(obstacleOf(error))
+    this.#failingSinceMs ??= this.#activeAtMs
+    if (this.#run.monotonicMs() - this.#failingSinceMs >= stalledMs)
+      throw incomplete(`no restore point was stored for 5 minutes: ${this.#obstacle}`)
+    yield* sleep(retryMs)
+  }
+
+  #waiting(obstacle: string): void {
+    this.#obstacle = obstacle
+    this.#options.waiting?.(obstacle)
+  }
+
+  /** Tells the cluster up to which time it is stored. While there is a problem, the silence raises the alert. */
+  *#report(timeMs: number, problem: string | undefined, isLast: boolean): Task {
+    const { reportEveryMs = 60_000, everyMs, warn } = this.#options
+    const nowMs = this.#run.monotonicMs()
+    // The next round would be too late if it came more than half a round after the report is due.
+    if (!isLast && nowMs + everyMs / 2 - this.#reportedAtMs < reportEveryMs) return
+    this.#reportedAtMs = nowMs
+    if (problem !== undefined) warn(`${problem}, so the cluster shows the backup as stalled`)
+    if (problem !== undefined || this.#level < backupTimeLevel) return
+    const outcome = yield* this.#run.send({
+      address: undefined,
+      verb: 'backup-done',
+      body: { timeMs },
+    })
+    if ('error' in outcome) this.#reportedAtMs = Number.NEGATIVE_INFINITY
+  }
+}

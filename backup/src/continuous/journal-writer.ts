@@ -1,0 +1,269 @@
+// Writes one chain of journal objects. The logs stream their new entries into an open object, which `store` completes
+// and makes durable. Only one object is stored at a time, so an object never exists without its predecessors. After any
+// failure, `rollBack` returns to the last stored object. The failed one may still appear, as a valid end of a branch.
+import { createHash, type Hash } from 'node:crypto'
+import { encodeEntries } from '@quorate/node/replication/repair-codec'
+import { type Task, waitFor } from '@quorate/node/scheduling/task'
+import type { DiskError, Done } from '@quorate/node/storage/disk/disk'
+import {
+  type LogEntry,
+  type ShardId,
+  type ShardKey,
+  shardKey,
+} from '@quorate/node/storage/log/log-entry'
+import { type LogMark, logBeginMark } from '@quorate/node/storage/log/log-view'
+import { bucketOf } from '../files/bucket-access.ts'
+import { checkContinuation, markAfter } from '../files/data-file.ts'
+import { HashedFile } from '../files/hashed-file.ts'
+import { type BackupFolder, temporaryName, writing } from '../files/layout.ts'
+import type { DataFile } from '../files/manifest.ts'
+import { namesIn } from '../files/reader.ts'
+import { encodeHeader, type PointCut, type PointLog } from '../journal/header.ts'
+import { hourOf, hourPath, journalPath, objectName, objectPath } from '../journal/names.ts'
+import type { LogSink } from '../online/log-copy.ts'
+
+/** Where a chain goes on. */
+export interface ChainEnd {
+  /** The last object, unless the chain begins at a backup. */
+  readonly previous: string | undefined
+  readonly firstMetadataIndex: number
+  /** The names of new objects have later times than this. */
+  readonly timeMs: number
+  readonly logs: readonly PointLog[]
+}
+
+export interface JournalWriterOptions extends BackupFolder {
+  readonly clusterId: string
+  /** 8 hex digits that no other command uses. */
+  readonly runId: string
+  /** The size at which an object is full. */
+  readonly objectBytesMax?: number | undefined
+}
+
+/** An object is not kept in memory, so it can be large enough that a busy cluster needs only one for each round. */
+const defaultObjectBytesMax = 256 * 1024 * 1024
+const gatheredBytes = 256 * 1024
+const temporarySuffix = '.tmp'
+
+/** A `LogRange` that is still growing. */
+interface OpenRange {
+  readonly shard: ShardId
+  readonly before: LogMark
+  state?: DataFile
+  last: LogMark
+}
+
+type WriteSection = (range: OpenRange, pieces: readonly Uint8Array[]) => void
+
+export class JournalWriter {
+  readonly #options: JournalWriterOptions
+  readonly #logs = new Map<ShardKey, JournalLog>()
+  readonly #gathered = new Uint8Array(gatheredBytes)
+  readonly #firstMetadataIndex: number
+  #previous: string | undefined
+  /** The time in the last name that was used, even if that object could not be stored. */
+  #timeMs: number
+  #open: HashedFile | undefined
+  #sections: { readonly range: OpenRange; readonly sizeBytes: number }[] = []
+  #createdFiles = 0
+  /** The hour whose directory is known to be durable. */
+  #readyHour: string | undefined
+
+  constructor(options: JournalWriterOptions, end: ChainEnd) {
+    this.#options = options
+    this.#firstMetadataIndex = end.firstMetadataIndex
+    this.#previous = end.previous
+    this.#timeMs = end.timeMs
+    for (const log of end.logs) this.#add(log.shard, log.end)
+    if (bucketOf(options.disk) === undefined) writing(() => this.#prepareDirectory())
+  }
+
+  get isFull(): boolean {
+    return (this.#open?.sizeBytes ?? 0) >= (this.#options.objectBytesMax ?? defaultObjectBytesMax)
+  }
+
+  /** Returns the writer of one log. A log that the chain does not know yet begins at index 0. */
+  log(shard: ShardId): JournalLog {
+    return this.#logs.get(shardKey(shard)) ?? this.#add(shard, logBeginMark)
+  }
+
+  /**
+   * Stores what has been written, and returns the object's name and size. With a cut, whose logs must end where the
+   * writer's do, the object is a restore point. Nothing may be written meanwhile.
+   */
+  *store(cut?: PointCut): Task<{ readonly name: string; readonly sizeBytes: number }> {
+    const options = this.#options
+    const { disk, clusterId, runId } = options
+    this.#timeMs = Math.max(this.#timeMs + 1, cut?.timeMs ?? 0)
+    const name = objectName(this.#timeMs, runId, cut !== undefined)
+    const open = writing(() => this.#openFile())
+    const header = encodeHeader({
+      name,
+      clusterId,
+      previous: this.#previous,
+      firstMetadataIndex: this.#firstMetadataIndex,
+      ranges: [...this.#logs.values()].flatMap(({ range }) => range ?? []),
+      sections: this.#sections,
+      bodySha256: open.sha256,
+      cut,
+    })
+    writing(() => open.write([header]))
+    yield* changing((done) => open.file.sync(done))
+    open.file.close()
+    writing(() => this.#prepareHour(hourOf(name)))
+    yield* changing((done) => disk.rename(open.file.path, objectPath(options, name), done))
+    this.#open = undefined
+    yield* changing((done) => disk.syncFolder(hourPath(options, hourOf(name)), done))
+    this.#previous = name
+    this.#sections = []
+    for (const log of this.#logs.values()) log.markStored()
+    if (cut !== undefined) this.#forgetDeletedLogs(cut)
+    return { name, sizeBytes: open.sizeBytes }
+  }
+
+  /** Forgets everything since the last stored object, and deletes its temporary file. */
+  rollBack(): void {
+    const open = this.#open
+    this.#open = undefined
+    this.#sections = []
+    this.#readyHour = undefined
+    for (const log of this.#logs.values()) log.rollBack()
+    open?.discard()
+  }
+
+  #add({ topicId, partition }: ShardId, end: LogMark): JournalLog {
+    const log = new JournalLog({ topicId, partition }, end, this.#write)
+    this.#logs.set(shardKey(log.shard), log)
+    return log
+  }
+
+  readonly #write: WriteSection = (range, pieces) => {
+    writing(() => {
+      const open = this.#openFile()
+      const position = open.sizeBytes
+      open.write(pieces)
+      this.#sections.push({ range, sizeBytes: open.sizeBytes - position })
+    })
+  }
+
+  #forgetDeletedLogs({ logs }: PointCut): void {
+    const existing = new Set(logs.map(({ shard }) => shardKey(shard)))
+    for (const key of this.#logs.keys()) if (!existing.has(key)) this.#logs.delete(key)
+  }
+
+  /** In a directory, the file cannot be in `tmp/`, because each backup empties that. */
+  #openFile(): HashedFile {
+    if (this.#open !== undefined) return this.#open
+    const { disk, folder, runId } = this.#options
+    const parent = bucketOf(disk) ? `${folder}/${temporaryName}` : journalPath(this.#options)
+    this.#createdFiles += 1
+    const path = `${parent}/${runId}-${this.#createdFiles}${temporarySuffix}`
+    this.#open = new HashedFile(disk, path, this.#gathered)
+    return this.#open
+  }
+
+  /** Deletes the files of killed commands. If one belongs to a running command, that command repeats its round. */
+  #prepareDirectory(): void {
+    const options = this.#options
+    const { disk, folder } = options
+    const journal = journalPath(options)
+    if (!disk.existsSync(journal)) disk.makeFolderSync(journal)
+    disk.syncFolderSync(folder)
+    for (const name of namesIn(options, journal)) {
+      if (name.endsWith(temporarySuffix)) disk.removeSync(`${journal}/${name}`)
+    }
+    // A killed command may not have synced the name of its last object.
+    if (this.#previous !== undefined) disk.syncFolderSync(hourPath(options, hourOf(this.#previous)))
+  }
+
+  #prepareHour(hour: string): void {
+    const options = this.#options
+    const { disk } = options
+    if (hour === this.#readyHour || bucketOf(disk) !== undefined) return
+    if (!disk.existsSync(hourPath(options, hour))) disk.makeFolderSync(hourPath(options, hour))
+    disk.syncFolderSync(journalPath(options))
+    this.#readyHour = hour
+  }
+}
+
+/** Waits for a change of the disk, and throws its error as `writing` does. */
+function* changing(start: (done: Done) => void): Task {
+  const error = yield* waitFor<DiskError | undefined>(start)
+  writing(() => {
+    if (error !== undefined) throw error
+  })
+}
+
+/** One log of a chain. */
+export class JournalLog implements LogSink {
+  readonly shard: ShardId
+  readonly #write: WriteSection
+  #stored: { readonly last: LogMark; readonly restartIndex: number }
+  #range: OpenRange | undefined
+  /** A restart whose state is still being copied. It replaces `#range` once it is complete. */
+  #restart: { readonly range: OpenRange; readonly hash: Hash; sizeBytes: number } | undefined
+
+  constructor(shard: ShardId, end: LogMark, write: WriteSection) {
+    this.shard = shard
+    this.#stored = { last: end, restartIndex: 0 }
+    this.#write = write
+  }
+
+  /** The part of the log that is in the open object. */
+  get range(): OpenRange | undefined {
+    return this.#range
+  }
+
+  get last(): LogMark {
+    return this.#range?.last ?? this.#stored.last
+  }
+
+  /** The index at which this command has last restarted the log, or 0. */
+  get restartIndex(): number {
+    return this.#range?.state === undefined ? this.#stored.restartIndex : this.#range.before.index
+  }
+
+  begin(start: LogMark): boolean {
+    this.#restart = undefined
+    // This replica still has the next entry, although another has deleted it.
+    if (start.index <= this.last.index) return true
+    const range = { shard: this.shard, before: start, last: start }
+    this.#restart = { range, hash: createHash('sha256'), sizeBytes: 0 }
+    return false
+  }
+
+  writeState(bytes: Uint8Array): void {
+    const restart = this.#restart
+    if (restart === undefined) throw new Error('the state at the log start is not needed')
+    this.#write(restart.range, [bytes])
+    restart.hash.update(bytes)
+    restart.sizeBytes += bytes.byteLength
+  }
+
+  endState(): void {
+    if (this.#restart === undefined) throw new Error('the state at the log start is not needed')
+    const { range, hash, sizeBytes } = this.#restart
+    range.state = { sha256: hash.digest('hex'), sizeBytes }
+    this.#range = range
+    this.#restart = undefined
+  }
+
+  append(entries: readonly LogEntry[]): void {
+    const { shard, last } = this
+    checkContinuation(shard, last, entries)
+    const range = this.#range ?? { shard, before: last, last }
+    this.#write(range, encodeEntries(entries).pieces)
+    range.last = entries.reduce(markAfter, last)
+    this.#range = range
+  }
+
+  markStored(): void {
+    this.#stored = { last: this.last, restartIndex: this.restartIndex }
+    this.rollBack()
+  }
+
+  rollBack(): void {
+    this.#range = undefined
+    this.#restart = undefined
+  }
+}

@@ -1,0 +1,228 @@
+// The header of a journal object, which says what the object holds and which object it follows. It is stored at the
+// end, so that the writer can stream entries into the object before it knows how many there will be. The layout is in
+// docs/reference/storage-format.md.
+import { createHash } from 'node:crypto'
+import { deflateRawSync, inflateRawSync } from 'node:zlib'
+import { latestLevel, levelIn } from '@quorate/node/limits/level'
+import type { DiskFile } from '@quorate/node/storage/disk/disk'
+import { type PublicPlan, parsePublicFields, publicPlanOf } from '@quorate/node/storage/folder/plan'
+import { metadataKey, type ShardId, shardKey } from '@quorate/node/storage/log/log-entry'
+import type { LogMark } from '@quorate/node/storage/log/log-view'
+import { QuorateError, viewOf } from '@quorate/protocol'
+import { Mismatch, readValue, s, type ValueOf } from '@quorate/protocol/private'
+import { type BackupFolder, DamagedFileError, newerFormat, reading } from '../files/layout.ts'
+import { type BackupShard, type DataFile, markOf, markRow, markSchema } from '../files/manifest.ts'
+import { isObjectName, isPointName, objectPath } from './names.ts'
+
+/** The part of one log that an object holds. */
+export interface LogRange {
+  readonly shard: ShardId
+  /** The position just before the first entry. */
+  readonly before: LogMark
+  /** The state at `before`. It is present if retention overtook the journal, so that the log restarts here. */
+  readonly state?: DataFile
+  /** The position of the last entry, or `before` if there is none. */
+  readonly last: LogMark
+}
+
+/** A run of bytes in the body. It is a piece of a range's state, or whole entries. The state comes first. */
+export interface BodySection {
+  /** It is undefined for bytes that are not needed, such as a state whose copy was interrupted. */
+  readonly range: LogRange | undefined
+  readonly sizeBytes: number
+}
+
+/** A log, and where it ends at a restore point. */
+export type PointLog = Pick<BackupShard, 'shard' | 'topic' | 'end'>
+
+/** The cut that a restore point stands for. */
+export interface PointCut {
+  /** The cluster time of the cut. The time in the object's name is later if the cluster's clock has gone back. */
+  readonly timeMs: number
+  readonly level: number
+  readonly plan: PublicPlan
+  /** The metadata, and every partition. */
+  readonly logs: readonly PointLog[]
+}
+
+export interface ObjectHeader {
+  readonly name: string
+  readonly clusterId: string
+  /** The name of the previous object of the chain. The first object has none, and continues a backup. */
+  readonly previous?: string | undefined
+  /** The metadata index of the backup with which the chain began. A backup that ends earlier cannot be its base. */
+  readonly firstMetadataIndex: number
+  /** Invariant: a log has at most one range. */
+  readonly ranges: readonly LogRange[]
+  /** The sections, which fill the body in this order. */
+  readonly sections: readonly BodySection[]
+  readonly bodySha256: string
+  /** Invariant: it is present exactly if the name is that of a restore point. */
+  readonly cut?: PointCut | undefined
+}
+
+export interface HashedHeader extends ObjectHeader {
+  /** The SHA-256 of the header. It identifies the whole object, because the header has the hash of the body. */
+  readonly sha256: string
+}
+
+/** Readers fetch this much of an object's end at first. It usually includes the header and the metadata's entries. */
+export const tailBytes = 16 * 1024
+
+const formatVersion = 1
+/** The letters "QJNL". */
+const magic = 0x514a_4e4c
+const hashBytes = 32
+/** The size of what follows the compressed header: its length, the format version, the magic and the SHA-256. */
+const endBytes = 12 + hashBytes
+/** The size of the largest header after decompression. The largest possible cluster needs a small part of it. */
+const jsonBytesMax = 128 * 1024 * 1024
+
+const nameSchema = s.satisfying(s.text, isObjectName, 'the name of a journal object')
+const headerSchema = s.inline({
+  name: nameSchema,
+  clusterId: s.hex(16),
+  previous: s.optional(nameSchema),
+  firstMetadataIndex: s.count,
+  ranges: s.list(
+    s.inline({
+      topicId: s.count,
+      partition: s.count,
+      before: markSchema,
+      state: s.optional(s.tuple(s.hex(64), s.count)),
+      last: markSchema,
+    }),
+  ),
+  /** A row has the position of the section's range in `ranges`, or -1, and its size. */
+  sections: s.list(s.tuple(s.integer, s.count)),
+  bodySha256: s.hex(64),
+  cut: s.optional(
+    s.inline({
+      timeMs: s.count,
+      level: s.positive,
+      plan: s.verbatim(s.inline({ clusterId: s.text, nodes: s.anything })),
+      topics: s.list(
+        s.inline({ topicId: s.count, topic: s.optional(s.text), ends: s.list(markSchema) }),
+      ),
+    }),
+  ),
+})
+type HeaderFields = ValueOf<typeof headerSchema>
+
+/** Returns the bytes that follow the body. The logs of the cut must list each topic's partitions in order. */
+export function encodeHeader({ ranges, sections, cut, ...rest }: ObjectHeader): Uint8Array {
+  const positions = new Map<LogRange | undefined, number>(ranges.map((range, at) => [range, at]))
+  const fields = {
+    ...rest,
+    ranges: ranges.map(({ shard, before, state, last }) => ({
+      ...shard,
+      before: markRow(before),
+      state: state && [state.sha256, state.sizeBytes],
+      last: markRow(last),
+    })),
+    sections: sections.map(({ range, sizeBytes }) => [positions.get(range) ?? -1, sizeBytes]),
+    cut: cut && {
+      timeMs: cut.timeMs,
+      level: cut.level,
+      plan: publicPlanOf(cut.plan),
+      topics: [...Map.groupBy(cut.logs, ({ shard }) => shard.topicId)].map(([topicId, logs]) => {
+        return { topicId, topic: logs[0]?.topic, ends: logs.map(({ end }) => markRow(end)) }
+      }),
+    },
+  }
+  const compressed = deflateRawSync(JSON.stringify(fields), { level: 1 })
+  const bytes = new Uint8Array(compressed.byteLength + endBytes)
+  bytes.set(compressed)
+  const end = viewOf(bytes.subarray(compressed.byteLength))
+  end.setUint32(0, compressed.byteLength)
+  end.setUint32(4, formatVersion)
+  end.setUint32(8, magic)
+  const hash = createHash('sha256').update(bytes.subarray(0, -hashBytes))
+  bytes.set(hash.digest(), bytes.byteLength - hashBytes)
+  return bytes
+}
+
+/** Reads the header of an object. Throws QUORATE_BACKUP_DAMAGED or QUORATE_FORMAT_VERSION, and names the object. */
+export function readHeader(from: BackupFolder, name: string): HashedHeader {
+  return decodeHeader(readHeaderBytes(from, name), objectPath(from, name))
+}
+
+/** Reads the bytes that follow the body of an object, and does not verify them. */
+export function readHeaderBytes(from: BackupFolder, name: string): Uint8Array {
+  const path = objectPath(from, name)
+  return reading(path, () => {
+    const file = from.disk.openSync(path, 'read')
+    try {
+      const sizeBytes = file.sizeSync()
+      const tail = readEnd(file, sizeBytes, Math.min(sizeBytes, tailBytes))
+      const end = viewOf(tail.subarray(-endBytes))
+      const isObject = sizeBytes >= endBytes && end.getUint32(8) === magic
+      const headerBytes = isObject ? end.getUint32(0) + endBytes : Number.POSITIVE_INFINITY
+      if (headerBytes > sizeBytes)
+        throw new DamagedFileError(path, 'is truncated, or is another kind of file')
+      if (headerBytes > tail.byteLength) return readEnd(file, sizeBytes, headerBytes)
+      return tail.subarray(-headerBytes)
+    } finally {
+      file.close()
+    }
+  })
+}
+
+function readEnd(file: DiskFile, sizeBytes: number, wantedBytes: number): Uint8Array {
+  const bytes = new Uint8Array(wantedBytes)
+  file.readSync(bytes, sizeBytes - wantedBytes)
+  return bytes
+}
+
+/** Verifies and decodes the result of `readHeaderBytes`. */
+export function decodeHeader(bytes: Uint8Array, path: string): HashedHeader {
+  const hash = createHash('sha256').update(bytes.subarray(0, -hashBytes)).digest()
+  if (!hash.equals(bytes.subarray(-hashBytes)))
+    throw new DamagedFileError(path, 'has a header that does not match its SHA-256')
+  const version = viewOf(bytes.subarray(-endBytes)).getUint32(4)
+  if (version > formatVersion) throw newerFormat(path, `journal format ${version}`, formatVersion)
+  try {
+    const json = inflateRawSync(bytes.subarray(0, -endBytes), { maxOutputLength: jsonBytesMax })
+    const parsed = JSON.parse(json.toString())
+    const level = levelIn(parsed?.cut?.level)
+    if (level !== undefined && level > latestLevel)
+      throw newerFormat(path, `feature level ${level}`, latestLevel)
+    const fields = readValue(headerSchema, parsed)
+    if (fields instanceof Mismatch) throw new Error(fields.describe())
+    if (!path.endsWith(`/${fields.name}`)) throw new Error(`it belongs to ${fields.name}`)
+    return { ...headerOf(fields), sha256: hash.toString('hex') }
+  } catch (cause) {
+    if (cause instanceof QuorateError && cause.code === 'QUORATE_FORMAT_VERSION') throw cause
+    throw new DamagedFileError(path, `has an invalid header: ${(cause as Error).message}`)
+  }
+}
+
+function headerOf({ cut, ...fields }: HeaderFields): ObjectHeader {
+  const { name, previous } = fields
+  // Names that decrease along a chain guarantee that following it ends.
+  if (previous !== undefined && previous >= name) throw new Error('it follows a later object')
+  if ((cut !== undefined) !== isPointName(name)) throw new Error('its cut does not fit its name')
+  const ranges = fields.ranges.map(({ topicId, partition, before, state, last }) => ({
+    shard: { topicId, partition },
+    before: markOf(before),
+    ...(state !== undefined && { state: { sha256: state[0], sizeBytes: state[1] } }),
+    last: markOf(last),
+  }))
+  const sections = fields.sections.map(([at, sizeBytes]) => ({ range: ranges[at], sizeBytes }))
+  return { ...fields, ranges, sections, cut: cut && cutOf(cut, fields.clusterId) }
+}
+
+function cutOf({ topics, ...cut }: NonNullable<HeaderFields['cut']>, clusterId: string): PointCut {
+  if (cut.plan.clusterId !== clusterId) throw new Error('its plan is that of another cluster')
+  parsePublicFields({ nodes: cut.plan.nodes })
+  const logs = topics.flatMap(({ topicId, topic, ends }) =>
+    ends.map((end, partition) => ({
+      shard: { topicId, partition },
+      ...(topic !== undefined && { topic }),
+      end: markOf(end),
+    })),
+  )
+  if (!logs.some(({ shard }) => shardKey(shard) === metadataKey))
+    throw new Error('it lacks the metadata')
+  return { ...cut, plan: cut.plan as PublicPlan, logs }
+}

@@ -1,0 +1,75 @@
+// The names of the journal's objects. An object is stored as `journal/<hour>/<name>`, so that the newest one, or the
+// one for a given time, is found with two short listings. Names sort by time.
+import { type BackupFolder, journalName } from '../files/layout.ts'
+import { namesIn } from '../files/reader.ts'
+
+/** The suffix of an object that is not a restore point, but holds entries that a later point needs. */
+const partSuffix = '.part'
+const namePattern = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)(\d{3})Z-[0-9a-f]{8}(?:\.part)?$/
+const hourPattern = /^\d{8}T\d\d$/
+
+/** Returns a name such as `20270131T120005123Z-5f3a9c01`. `runId` has 8 hex digits, and differs between commands. */
+export function objectName(timeMs: number, runId: string, isPoint: boolean): string {
+  const time = new Date(timeMs).toISOString().replace(/[-:.]/g, '')
+  return `${time}-${runId}${isPoint ? '' : partSuffix}`
+}
+
+export function isObjectName(name: string): boolean {
+  return Number.isFinite(timeOfName(name))
+}
+
+export function isPointName(name: string): boolean {
+  return !name.endsWith(partSuffix)
+}
+
+/** Returns the time in a name, or NaN if it is not the name of an object. */
+export function timeOfName(name: string): number {
+  if (!namePattern.test(name)) return Number.NaN
+  return Date.parse(name.replace(namePattern, '$1-$2-$3T$4:$5:$6.$7Z'))
+}
+
+export function hourOf(name: string): string {
+  return name.slice(0, 'YYYYMMDDTHH'.length)
+}
+
+export function journalPath({ folder }: BackupFolder): string {
+  return `${folder}/${journalName}`
+}
+
+export function hourPath(from: BackupFolder, hour: string): string {
+  return `${journalPath(from)}/${hour}`
+}
+
+export function objectPath(from: BackupFolder, name: string): string {
+  return `${hourPath(from, hourOf(name))}/${name}`
+}
+
+/** Returns the hours that have a directory in the journal, oldest first. */
+export function journalHours(from: BackupFolder): string[] {
+  return namesIn(from, journalPath(from)).filter((hour) => hourPattern.test(hour))
+}
+
+/** Returns the names of the objects of one hour, oldest first. */
+export function namesOfHour(from: BackupFolder, hour: string): string[] {
+  const names = namesIn(from, hourPath(from, hour))
+  return names.filter((name) => isObjectName(name) && hourOf(name) === hour)
+}
+
+/** Yields the names of all objects, oldest first. It lists one hour at a time. */
+export function* journalNames(from: BackupFolder): Generator<string> {
+  for (const hour of journalHours(from)) yield* namesOfHour(from, hour)
+}
+
+/** Returns the name of the last restore point at or before a time, if there is one. */
+export function lastPointName(
+  from: BackupFolder,
+  atMs: number = Number.POSITIVE_INFINITY,
+): string | undefined {
+  for (const hour of journalHours(from).reverse()) {
+    if (timeOfName(`${hour}0000000Z-00000000`) > atMs) continue
+    const names = namesOfHour(from, hour)
+    const found = names.findLast((name) => isPointName(name) && timeOfName(name) <= atMs)
+    if (found !== undefined) return found
+  }
+  return undefined
+}

@@ -1,0 +1,180 @@
+// Chooses the moment to restore. A restore point is either a backup, or a journal object together with the backup from
+// which the journal leads to it. Like reader.ts, this code takes no lock and writes nothing.
+import { metadataKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
+import { QuorateError } from '@quorate/protocol'
+import { orDamage } from '../files/catalog.ts'
+import { type BackupFolder, DamagedFileError, timeOfBackupId } from '../files/layout.ts'
+import { type Backup, backupIds, chooseBackup, openBackup, readBackup } from '../files/reader.ts'
+import { type PointCut, type PointLog, readHeader } from './header.ts'
+import { isObjectName, lastPointName, objectPath, timeOfName } from './names.ts'
+
+export interface JournalPoint extends PointCut {
+  readonly name: string
+  /** The SHA-256 of the object's header. */
+  readonly sha256: string
+  readonly clusterId: string
+  readonly firstMetadataIndex: number
+}
+
+export interface RestorePoint {
+  /** The backup to restore. If there is a journal point, the backup is consistent, and no log of it ends later. */
+  readonly base: Backup
+  readonly journal?: JournalPoint | undefined
+}
+
+/** Without either field, the latest point is chosen. */
+export interface PointChoice {
+  /** The id of a backup, or the name of a point in the journal. */
+  readonly backupId?: string | undefined
+  /** Chooses the last consistent point at or before this time. */
+  readonly atMs?: number | undefined
+}
+
+/** The number of suitable backups that are compared. The newest is the best, unless two commands wrote at once. */
+const candidatesMax = 4
+
+/**
+ * Returns the chosen point. If that is damaged, it throws QUORATE_BACKUP_DAMAGED instead of choosing an earlier one.
+ * Throws QUORATE_BACKUP_NOT_FOUND if there is no such point.
+ */
+export function choosePoint(from: BackupFolder, choice: PointChoice = {}): RestorePoint {
+  const { backupId, atMs } = choice
+  if (backupId !== undefined && isObjectName(backupId)) {
+    const journal = readPoint(from, backupId)
+    return { base: baseOf(from, journal), journal }
+  }
+  if (backupId !== undefined) return { base: openBackup(from, backupId) }
+  const backup = atMs === undefined ? openBackup(from) : lastBackupAt(from, atMs)
+  const name = lastPointName(from, atMs)
+  if (name === undefined) {
+    if (backup === undefined) throw nothingAt(from, atMs ?? 0)
+    return { base: backup }
+  }
+  const journal = orDamage(() => readPoint(from, name))
+  if (journal instanceof DamagedFileError) {
+    // The damage does not matter if a backup was taken after that object.
+    if (backup && timeOfName(name) < backup.manifest.timeMs) return { base: backup }
+    throw withEarlierPoint(from, name, journal)
+  }
+  if (backup && isLater(backup, journal)) return { base: backup }
+  return { base: baseOf(from, journal), journal }
+}
+
+/** Returns the time by which people know a point. `--at` with this time chooses it. */
+export function timeOfPoint({ base, journal }: RestorePoint): number {
+  return journal === undefined ? base.manifest.timeMs : timeOfName(journal.name)
+}
+
+/** Returns the logs of a point, and where each ends. */
+export function logsOfPoint({ base, journal }: RestorePoint): readonly PointLog[] {
+  return journal?.logs ?? base.manifest.shards
+}
+
+/** Reads the header of a restore point in the journal. Throws QUORATE_BACKUP_DAMAGED. */
+export function readPoint(from: BackupFolder, name: string): JournalPoint {
+  const { cut, sha256, clusterId, firstMetadataIndex } = readHeader(from, name)
+  if (cut === undefined) throw new DamagedFileError(objectPath(from, name), 'is no restore point')
+  return { ...cut, name, sha256, clusterId, firstMetadataIndex }
+}
+
+/** Returns true if some log of `one` ends after the same log of `other`. */
+export function isPartlyAfter(one: readonly PointLog[], other: readonly PointLog[]): boolean {
+  const ends = endIndexes(other)
+  return one.some(({ shard, end }) => end.index > (ends.get(shardKey(shard)) ?? end.index))
+}
+
+/** Adds to the error about a journal object which point lies before that object, and does not need it. */
+export function withEarlierPoint(
+  from: BackupFolder,
+  name: string,
+  error: DamagedFileError,
+): DamagedFileError {
+  const atMs = timeOfName(name) - 1
+  const point = lastPointName(from, atMs)
+  const backup = orDamage(() => lastBackupAt(from, atMs))
+  if (backup === undefined || backup instanceof DamagedFileError) return error
+  const timeMs = Math.max(backup.manifest.timeMs, point === undefined ? 0 : timeOfName(point))
+  const problem = `${error.problem}; the last restore point before it is ${new Date(timeMs).toISOString()}, which --at can choose`
+  return new DamagedFileError(error.path, problem, error.cause)
+}
+
+/** Times decide only between moments that the logs do not order, such as a partial backup and a point. */
+function isLater({ manifest }: Backup, point: JournalPoint): boolean {
+  const isBackupAhead = isPartlyAfter(manifest.shards, point.logs)
+  const isPointAhead = isPartlyAfter(point.logs, manifest.shards)
+  if (isBackupAhead !== isPointAhead) return isBackupAhead
+  if (!isBackupAhead && manifest.kind === 'salvaged') return false
+  return manifest.timeMs >= timeOfName(point.name)
+}
+
+/** Returns the consistent backup with the latest time up to `atMs`. It throws if that one may be a damaged one. */
+function lastBackupAt(from: BackupFolder, atMs: number): Backup | undefined {
+  const ids = backupIds(from).filter((id) => timeOfBackupId(id) <= atMs)
+  ids.sort((one, other) => timeOfBackupId(one) - timeOfBackupId(other))
+  let best: Backup | undefined
+  for (const id of ids.reverse()) {
+    // An id has whole seconds, so the backups of one second must all be read.
+    if (best !== undefined && timeOfBackupId(id) < timeOfBackupId(best.manifest.id)) break
+    const backup = orDamage(() => readBackup(from, id))
+    if (backup instanceof DamagedFileError) {
+      // The journal may lead past the damaged backup.
+      const point = lastPointName(from, atMs)
+      if (point !== undefined && timeOfName(point) >= timeOfBackupId(id) + 1000) continue
+      throw backup
+    }
+    const { kind, timeMs } = backup.manifest
+    if (kind === 'consistent' && timeMs <= atMs && timeMs > (best?.manifest.timeMs ?? -1))
+      best = backup
+  }
+  return best
+}
+
+/** Returns the most advanced consistent backup in which no log ends after the point. */
+export function baseOf(from: BackupFolder, point: JournalPoint): Backup {
+  const ends = endIndexes(point.logs)
+  const candidates: { backup: Backup; metadataIndex: number; entries: number }[] = []
+  let damage: DamagedFileError | undefined
+  for (const id of backupIds(from).reverse()) {
+    const backup = orDamage(() => readBackup(from, id))
+    if (backup instanceof DamagedFileError) {
+      damage ??= backup
+      continue
+    }
+    const { kind, clusterId, shards } = backup.manifest
+    if (clusterId !== point.clusterId)
+      throw new DamagedFileError(objectPath(from, point.name), 'belongs to another cluster')
+    const own = endIndexes(shards)
+    const metadataIndex = own.get(metadataKey) ?? 0
+    if (kind !== 'consistent' || metadataIndex < point.firstMetadataIndex) continue
+    if (isPartlyAfter(shards, point.logs)) continue
+    let entries = 0
+    for (const [key, index] of own) if (key !== metadataKey && ends.has(key)) entries += index
+    if (candidates.push({ backup, metadataIndex, entries }) === candidatesMax) break
+  }
+  candidates.sort((a, b) => b.entries - a.entries || b.metadataIndex - a.metadataIndex)
+  const [best] = candidates
+  if (best !== undefined) return best.backup
+  const time = new Date(timeOfName(point.name)).toISOString()
+  const detail = `${from.folder} no longer has the backup on which the restore point ${time} builds`
+  throw damage ?? new QuorateError('QUORATE_BACKUP_NOT_FOUND', detail)
+}
+
+function nothingAt(from: BackupFolder, atMs: number): QuorateError {
+  // This throws the better error if there is no backup at all.
+  chooseBackup(from)
+  let oldestMs = Number.POSITIVE_INFINITY
+  for (const id of backupIds(from)) {
+    const backup = orDamage(() => readBackup(from, id))
+    if (backup instanceof DamagedFileError || backup.manifest.kind !== 'consistent') continue
+    oldestMs = Math.min(oldestMs, backup.manifest.timeMs)
+  }
+  const hint = Number.isFinite(oldestMs)
+    ? `its oldest is ${new Date(oldestMs).toISOString()}`
+    : 'it has no consistent backup, so choose one with --backup-id'
+  const detail = `${from.folder} has no restore point at or before ${new Date(atMs).toISOString()}; ${hint}`
+  return new QuorateError('QUORATE_BACKUP_NOT_FOUND', detail)
+}
+
+function endIndexes(logs: readonly PointLog[]): Map<ShardKey, number> {
+  return new Map(logs.map(({ shard, end }) => [shardKey(shard), end.index]))
+}

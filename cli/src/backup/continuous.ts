@@ -1,0 +1,124 @@
+// `quorate backup create --every` stores restore points until it is stopped. Its full backups run in a child process,
+// which is the same command line with a hidden flag. They hash and upload much more than a round does,
+// and would otherwise delay the points.
+import { type ChildProcess, fork } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import type { TakenBackup, TakenOutcome } from '@quorate/backup/continuous/backup-schedule'
+import {
+  backUpContinuously,
+  type ContinuousOptions,
+} from '@quorate/backup/continuous/continuous-backup'
+import { incomplete } from '@quorate/backup/online/run'
+import { durationText } from '@quorate/node/text/units'
+import { requesterOf } from '@quorate/protocol/private'
+import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
+import { printResult } from '../common/output.ts'
+import { printable } from '../common/text.ts'
+import { childFlag } from './child.ts'
+import { withBackupTarget } from './folder.ts'
+import { progressBar } from './progress.ts'
+import { timerHost, waitingNotes } from './waiting.ts'
+
+type Settings = Pick<ContinuousOptions, 'everyMs' | 'bytesPerSecond' | 'pauseMs' | 'prunes'>
+
+/** A warning is printed again after this time, and the log gets a sign of life at the same interval. */
+const repeatMs = 3_600_000
+
+export async function runContinuously(
+  folder: string,
+  settings: Settings,
+  options: ClientOptions,
+): Promise<void> {
+  const signal = interruption()
+  const pointMs = await withBackupTarget(folder, (to) => {
+    // The signal must not close the client once it is connected, because the last point needs it.
+    const connecting = new AbortController()
+    const abort = (): void => connecting.abort(signal.reason)
+    signal.addEventListener('abort', abort)
+    const use = ({ admin }: { admin: object }): Promise<number> => {
+      signal.removeEventListener('abort', abort)
+      const { disk, folder } = to
+      return storePoints({ ...settings, disk, folder, request: requesterOf(admin) }, signal)
+    }
+    return withClient(options, use, connecting.signal)
+  })
+  const time = new Date(pointMs).toISOString()
+  printResult(options.output, { time }, `the last restore point is ${time}`)
+}
+
+function storePoints(
+  given: Settings & Pick<ContinuousOptions, 'disk' | 'folder' | 'request'>,
+  signal: AbortSignal,
+): Promise<number> {
+  signal.throwIfAborted()
+  const bar = progressBar()
+  const say = (text: string): void => {
+    bar.clear()
+    process.stderr.write(`${printable(text)}\n`)
+  }
+  let notes = waitingNotes(bar)
+  let child: ChildProcess | undefined
+  let toldAtMs = Number.NEGATIVE_INFINITY
+  const warnings = new Set<string>()
+  const options: ContinuousOptions = {
+    ...given,
+    host: timerHost,
+    runId: randomBytes(4).toString('hex'),
+    takeBackup(done) {
+      say('taking a full backup')
+      child = startChild(done)
+    },
+    progress: (doneBytes, totalBytes) => bar.show('catching up', doneBytes, totalBytes),
+    waiting: (obstacle) => notes.waiting(obstacle),
+    warn(text) {
+      if (!warnings.has(text)) say(`warning: ${text}`)
+      warnings.add(text)
+    },
+    upToDate(pointMs) {
+      bar.clear()
+      const isDue = performance.now() - toldAtMs >= repeatMs
+      if (isDue) warnings.clear()
+      if (isDue || notes.hasTold()) {
+        const time = new Date(pointMs).toISOString()
+        say(
+          `the newest restore point is ${time}, and one is added every ${durationText(given.everyMs)} if anything has changed`,
+        )
+        toldAtMs = performance.now()
+      }
+      notes = waitingNotes(bar)
+    },
+  }
+  return new Promise<number>((resolve, reject) => {
+    const running = backUpContinuously(options, (outcome) =>
+      'value' in outcome ? resolve(outcome.value) : reject(outcome.error),
+    )
+    signal.addEventListener('abort', () => {
+      child?.kill()
+      running.finish()
+    })
+  }).finally(() => {
+    bar.clear()
+    child?.kill()
+  })
+}
+
+/** Starts a full backup. The child prints its own result or error, and both go to standard error. */
+function startChild(done: (outcome: TakenOutcome) => void): ChildProcess {
+  const [, script = '', ...args] = process.argv
+  args.splice(args.indexOf('create') + 1, 0, childFlag)
+  const child = fork(script, args, { stdio: ['ignore', 2, 2, 'ipc'] })
+  let taken: TakenBackup | undefined
+  let failure: Error | undefined
+  child.on('message', (message) => {
+    taken = message as TakenBackup
+  })
+  child.on('error', (error) => {
+    failure = error
+  })
+  child.once('close', (code, signal) => {
+    const ending = signal === null ? `exited with ${code}` : `was ended by ${signal}`
+    const detail = `the process for the full backup ${failure ? `failed: ${failure.message}` : ending}`
+    done(taken === undefined ? { error: incomplete(detail) } : { value: taken })
+  })
+  return child
+}
