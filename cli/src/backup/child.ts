@@ -7,7 +7,9 @@ export const childFlag = '--as-child'
 /** Returns true if the process has a parent to report to, and makes it stop if that parent is killed. */
 export function becomeChild(): boolean {
   if (process.send === undefined) return false
-  process.once('disconnect', () => process.kill(process.pid, 'SIGTERM'))
+  const stop = (): void => void process.kill(process.pid, 'SIGTERM')
+  if (process.connected) process.once('disconnect', stop)
+  else stop()
   return true
 }
 
