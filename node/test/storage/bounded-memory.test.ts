@@ -1,22 +1,14 @@
 // Storage lets go of the entries that it no longer needs, and tells followers when it has fallen behind.
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
+
 import { expect, onTestFinished, test } from 'vitest'
 import { IoGate } from '../../src/scheduling/io-gate.ts'
 import { SegmentMove } from '../../src/storage/segments/segment-move.ts'
+import { countAlive } from './count-alive.ts'
 import { makeRecords, metadata, smallOptions, TestNode } from './harness.ts'
 
 const sizes = (count: number): number[] => Array<number>(count).fill(4000)
 const catchingUp = { isCatchingUp: true, isApplying: false }
 const current = { isCatchingUp: false, isApplying: false }
-
-async function countAlive(references: readonly WeakRef<object>[]): Promise<number> {
-  setFlagsFromString('--expose-gc')
-  // A weak reference that was made in this turn holds on until its end.
-  await new Promise((resolve) => setImmediate(resolve))
-  runInNewContext('gc')()
-  return references.filter((reference) => reference.deref() !== undefined).length
-}
 
 /** Queues entries without waiting for the disk, and commits each once it is written. */
 function queue(node: TestNode, count: number): WeakRef<object>[] {

@@ -1,9 +1,8 @@
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { noProbe } from '@quorate/actors'
 import { describe, expect, test } from 'vitest'
 import { EntryCache } from '../../src/storage/shard-log/entry-cache.ts'
 import type { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
+import { countAlive } from './count-alive.ts'
 
 const bytesMax = 1024 * 1024
 const logBytes = 64 * 1024
@@ -15,8 +14,6 @@ class Log {
 }
 
 test('logs of topics that come and go leave memory, however little the cache holds', async () => {
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as () => void
   const cache = new EntryCache(bytesMax, noProbe)
   const logs = Array.from({ length: 100 }, () => {
     const log = new Log()
@@ -26,11 +23,7 @@ test('logs of topics that come and go leave memory, however little the cache hol
     return new WeakRef(log)
   })
   expect(cache.bytes).toBe(0)
-  // A reference that was made in this turn holds on until its end.
-  await new Promise((resolve) => setImmediate(resolve))
-  collect()
-  const held = logs.filter((log) => log.deref() !== undefined)
-  expect(held.length * logBytes).toBeLessThanOrEqual(bytesMax / 8)
+  expect((await countAlive(logs)) * logBytes).toBeLessThanOrEqual(bytesMax / 8)
 })
 
 describe('early eviction', () => {
