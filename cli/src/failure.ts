@@ -116,6 +116,7 @@ const stepsOf: Readonly<Record<string, Steps>> = {
   },
   'quorate server format': {
     QUORATE_DATA_EXISTS: 'choose another file for --new-plan, or an empty directory for --data',
+    QUORATE_WRONG_CLUSTER: 'check --backup and --data before you delete anything',
   },
   'quorate cluster replace-node': {
     QUORATE_NODE_ALIVE:

@@ -14,6 +14,7 @@ import { delays } from '@quorate/node/partition/parts/delays'
 import { holds } from '@quorate/node/partition/parts/holds'
 import { kept } from '@quorate/node/partition/parts/kept'
 import { MachineDisagreement } from '@quorate/node/replication/disagreement'
+import type { SegmentRule } from '@quorate/node/replication/log-progress'
 import type { StateReader } from '@quorate/node/replication/state-intake'
 import { sameChain } from '@quorate/node/storage/log/chain'
 import { type LogEntry, metadataKey, shardKey } from '@quorate/node/storage/log/log-entry'
@@ -93,9 +94,14 @@ export function replayPartition(
   { topic, shard }: BackupPartition,
   visitor: ReplayVisitor<PartitionMachine, ApplyResult> = {},
 ): PartitionMachine {
-  const rule = topic.altered?.firstConfig ?? topic.config
+  const rule = firstRuleOf(topic)
   const loaded = loadState(source, shard, PartitionMachine.reader(rule), visitor)
   return applyEntries(source, shard, loaded ?? new PartitionMachine(rule), visitor)
+}
+
+/** Returns the rule with which the machines of a topic's partitions are created. Their logs record later changes. */
+export function firstRuleOf(topic: TopicMetadata): SegmentRule {
+  return topic.altered?.firstConfig ?? topic.config
 }
 
 /**
@@ -144,7 +150,8 @@ function loadState<Machine extends Replayable<Result>, Result>(
   throw new DamagedFileError(path, problem, failure)
 }
 
-function applyEntries<Machine extends Replayable<Result>, Result>(
+/** Applies the entries of `shard` that `machine` has not applied yet. The machine must belong to the same log. */
+export function applyEntries<Machine extends Replayable<Result>, Result>(
   source: BackupFolder,
   shard: BackupShard,
   machine: Machine,
@@ -154,6 +161,7 @@ function applyEntries<Machine extends Replayable<Result>, Result>(
   let before = shard.start
   for (const file of shard.files) {
     for (const entry of readEntryFile(source, before, file)) {
+      if (entry.index <= machine.applied.index) continue
       let result: Result
       try {
         result = machine.apply(entry)

@@ -1,14 +1,18 @@
 // Formats the data directory of a founding node from a backup. It replays the log of each partition that the new
 // metadata assigns to the node, which verifies the log and finds its segment boundaries, and writes the entries
-// unchanged. Then it appends the entries that separate the new history from the lost one.
+// unchanged. If a standby has prepared the logs, it replays only what they lack. Then it appends the entries that
+// separate the new history from the lost one.
 
 import type { Assignment, MetadataMachine } from '@quorate/node/metadata/machine'
+import { required } from '@quorate/node/observe/invariants'
 import type { PartitionMachine } from '@quorate/node/partition/machine/machine'
 import { restoreEntries } from '@quorate/node/partition/restore/restore-entries'
 import { type SalvageFacts, surveyPartitions } from '@quorate/node/partition/restore/survey'
 import { EntryRun } from '@quorate/node/replication/entry-run'
-import type { Disk } from '@quorate/node/storage/disk/disk'
+import { type Disk, DiskError } from '@quorate/node/storage/disk/disk'
+import { ensureFolderSync, removeTreeSync } from '@quorate/node/storage/disk/folders'
 import type { Identity } from '@quorate/node/storage/folder/identity'
+import { replicaName, shardsFolder } from '@quorate/node/storage/folder/layout'
 import type { ManifestShard } from '@quorate/node/storage/folder/manifest'
 import {
   type ClusterPlan,
@@ -23,29 +27,43 @@ import {
   type ShardId,
   shardKey,
 } from '@quorate/node/storage/log/log-entry'
-import { type FirstContents, formatNodeWith } from '@quorate/node/storage/offline/format'
+import {
+  type FirstContents,
+  formatNodeWith,
+  type WriteReplicas,
+} from '@quorate/node/storage/offline/format'
 import { chunksOf, emptyChunks, QuorateError } from '@quorate/protocol'
 import type { Configuration } from '@quorate/raft'
-import type { BackupFolder } from '../files/layout.ts'
-import { sizeOf } from '../files/manifest.ts'
-import { removeScratch, unpackPoint } from '../journal/unpack.ts'
-import { type BackupPartition, replayPartition } from '../replay/replay.ts'
-import { ReplicaFiles } from './replica-files.ts'
+import type { Backup } from '../files/reader.ts'
+import { logsOfPoint } from '../journal/points.ts'
+import { type CopyOptions, catchUp, unreadable, type WantedLog } from '../prepared/catch-up.ts'
+import { checkpoint, store } from '../prepared/prepared-log.ts'
+import {
+  PreparedLogs,
+  scratchOf,
+  type Workplace,
+  workplaceError,
+} from '../prepared/prepared-logs.ts'
+import { metadataAt } from '../prepared/prepared-metadata.ts'
+import type { ReplicaFiles } from '../prepared/replica-files.ts'
+import {
+  claimStandbyFolder,
+  isStandbyFolder,
+  standbyFolderOf,
+  standbyWorkplace,
+} from '../prepared/standby-folder.ts'
+import { firstRuleOf, partitionsIn, partitionsOf, replayPartition } from '../replay/replay.ts'
 import { openRestoration, type Restoration } from './restore-plan.ts'
 
-export interface RestoreSource {
+export interface RestoreSource extends CopyOptions {
   /** The backup directory. */
   readonly folder: string
   /** The disk of the backup directory, if it is not that of the data directory. */
   readonly disk?: Disk
-  /** Called as the node's partitions are copied, with approximate numbers of bytes. */
-  progress?(doneBytes: number, totalBytes: number): void
 }
 
-/** The unfinished data directory. */
-interface Target {
-  readonly disk: Disk
-  readonly folder: string
+/** The unfinished data directory, and the node that it is for. */
+interface Target extends Workplace {
   readonly identity: Identity
 }
 
@@ -54,12 +72,10 @@ interface WrittenReplica {
   readonly shard: ManifestShard
 }
 
-/** Allows every format in a checkpoint, because a restored cluster starts at the latest feature level. */
-const everyLevel = { has: (): boolean => true }
-
 /**
  * Like `formatNode`, for a founding node of a plan from `planRestore`. It also throws if the backup is missing, damaged
- * or not the one that the plan names. The data directory is either complete or absent afterwards.
+ * or not the one that the plan names. The data directory is either complete or absent afterwards. If a standby has
+ * prepared it, the caller must hold the lock of the standby's directory. A failed call keeps the prepared files.
  */
 export function restoreNode(
   disk: Disk,
@@ -68,60 +84,72 @@ export function restoreNode(
   folder: string,
   source: RestoreSource,
 ): void {
-  formatNodeWith(disk, plan, nodeId, folder, (temporary, identity) => {
+  const standby = isStandbyFolder(disk, standbyFolderOf(folder))
+    ? standbyWorkplace(disk, folder)
+    : undefined
+  const replicaFolders = new Set<string>()
+  const write: WriteReplicas = (data, identity) => {
     const { restore } = plan
     if (restore === undefined) throw new QuorateError('QUORATE_INTERNAL', 'the plan has no backup')
     const from = { disk: source.disk ?? disk, folder: source.folder }
-    const scratch = { disk, folder: `${temporary}/unpacked` }
-    const restoration = openRestoration(from, plan, restore, { scratch })
-    const contents = writeReplicas(
-      { disk, folder: temporary, identity },
-      restoration,
-      source,
-      scratch,
+    const place = standby ?? { disk, data, work: `${data}/work` }
+    ensureFolderSync(disk, place.work)
+    const restoration = openRestoration(from, plan, restore, (point) =>
+      metadataAt(point, place, source.progress),
     )
-    removeScratch(scratch)
+    if (standby !== undefined) {
+      const { clusterId } = restoration.backup.manifest
+      claimStandbyFolder(place, { clusterId, origins: restore.origins, level: plan.formatVersion })
+    }
+    const contents = writeReplicas({ ...place, identity }, restoration, source)
+    for (const shard of contents.shards) replicaFolders.add(replicaName(shard))
+    if (standby === undefined) removeTreeSync(disk, place.work)
     return contents
-  })
+  }
+  try {
+    formatNodeWith(disk, plan, nodeId, folder, write, standby?.data)
+  } catch (error) {
+    throw workplaceError(error)
+  }
+  if (standby !== undefined) removeUnused(standby, folder, replicaFolders)
+}
+
+/**
+ * Deletes the standby's directory, and the prepared partitions that belong to other nodes. They are kept until the
+ * format has succeeded, because another cluster plan may need them.
+ */
+function removeUnused({ disk, work }: Workplace, folder: string, used: ReadonlySet<string>): void {
+  try {
+    removeTreeSync(disk, work)
+    for (const name of disk.listSync(shardsFolder(folder)))
+      if (!used.has(name)) removeTreeSync(disk, `${shardsFolder(folder)}/${name}`)
+  } catch (error) {
+    // The data directory is complete, and a node deletes the directories of unknown replicas when it starts.
+    if (!(error instanceof DiskError)) throw error
+  }
 }
 
 function writeReplicas(
   target: Target,
   restoration: Restoration,
-  { progress }: RestoreSource,
-  scratch: BackupFolder,
+  options: CopyOptions,
 ): FirstContents {
   const { point, old, restored } = restoration
-  const assignments = restored.assignmentsOf(target.identity.nodeId)
-  const wanted = point.journal && new Set(assignments.map(({ shard }) => shardKey(shard)))
-  const backup = unpackPoint(point, { scratch, wanted, ...(progress && { progress }) })
-  const stored = new Map(backup.manifest.shards.map((log) => [shardKey(log.shard), log]))
-  const partitionOf = (shard: ShardId): BackupPartition => {
-    const found = stored.get(shardKey(shard))
-    const topic = old.topicById(shard.topicId)
-    if (found === undefined || topic === undefined)
-      throw new Error(`the backup has no partition ${shardKey(shard)}`)
-    return { topic, shard: found }
-  }
+  const { base } = point
   // The partitions of a salvaged backup may disagree about a transaction, so all of them must be read first.
-  const salvage =
-    backup.manifest.kind === 'salvaged'
-      ? surveyPartitions(old, (shard, visitor) =>
-          replayPartition(backup, partitionOf(shard), visitor),
-        )
-      : undefined
-  const totalBytes = sizeOf(assignments.map(({ shard }) => partitionOf(shard).shard))
-  let doneBytes = 0
-  const copied = (bytes: number): void => {
-    doneBytes += bytes
-    progress?.(Math.min(doneBytes, totalBytes), totalBytes)
-  }
+  const salvage = base.manifest.kind === 'salvaged' ? surveyOf(base, old) : undefined
+  const partitionOf = finderOf(partitionsIn(base, logsOfPoint(point), old))
+  const logs = new PreparedLogs(target)
+  const wanted = restored.assignmentsOf(target.identity.nodeId).map((assignment) => {
+    const log = logs.take(assignment.shard, target.identity, assignment.replicaId)
+    log.adopt()
+    const { topic, shard } = partitionOf(assignment.shard)
+    return { assignment, log, topic, end: shard.end }
+  })
+  for (const _ of catchUp(point, wanted, scratchOf(target), options));
   const replicas = [
-    writeMetadata(target, restored),
-    ...assignments.map((assignment) => {
-      const partition = partitionOf(assignment.shard)
-      return writePartition(target, assignment, { restoration, partition, salvage, copied })
-    }),
+    writeMetadata(logs, target.identity, restored),
+    ...wanted.map((each) => endPartition(each, restoration, salvage)),
   ]
   return {
     records: replicas.map(({ record }) => record),
@@ -132,18 +160,33 @@ function writeReplicas(
   }
 }
 
+function surveyOf(backup: Backup, metadata: MetadataMachine): SalvageFacts {
+  const partitionOf = finderOf(partitionsOf(backup, metadata))
+  return surveyPartitions(metadata, (shard, visitor) =>
+    replayPartition(backup, partitionOf(shard), visitor),
+  )
+}
+
+function finderOf<Partition extends { readonly shard: { readonly shard: ShardId } }>(
+  partitions: readonly Partition[],
+): (shard: ShardId) => Partition {
+  const byKey = new Map(partitions.map((each) => [shardKey(each.shard.shard), each]))
+  return (shard) => required(byKey.get(shardKey(shard)), 'the backup has every partition')
+}
+
 /** Writes a metadata replica whose log starts at a checkpoint of the restored state. */
 function writeMetadata(
-  { disk, folder, identity }: Target,
+  logs: PreparedLogs,
+  identity: Identity,
   machine: MetadataMachine,
 ): WrittenReplica {
   const { nodes } = identity.plan
   const replicaId = metadataReplicaId(nodes, identity.nodeId)
   if (replicaId === undefined) throw new Error(`${identity.nodeId} is not a founding node`)
   const start = { ...machine.applied, endOffset: 0, appendTimeMs: machine.lastAppendTimeMs }
-  const files = new ReplicaFiles(disk, folder, { identity, shard: metadataShard, replicaId }, start)
+  const files = logs.take(metadataShard, identity, replicaId).create(start)
   try {
-    files.checkpoint(chunksOf(machine.snapshot()))
+    files.checkpoint(() => chunksOf(machine.snapshot()))
     // One entry gives the log a segment, whose header records the log start in case both manifests are lost.
     const run = new EntryRun(start, start.term, start.appendTimeMs)
     files.append(run.add(EntryType.termStart, emptyChunks))
@@ -153,45 +196,23 @@ function writeMetadata(
   }
 }
 
-interface PartitionSource {
-  readonly restoration: Restoration
-  readonly partition: BackupPartition
-  readonly salvage: SalvageFacts | undefined
-  copied(bytes: number): void
-}
-
-function writePartition(
-  { disk, folder, identity }: Target,
-  assignment: Assignment,
-  { restoration, partition, salvage, copied }: PartitionSource,
+/** Appends the entries of the restore to a log that has caught up. Its progress file does not list them. */
+function endPartition(
+  { assignment, log, topic }: WantedLog & { readonly assignment: Assignment },
+  { cutTimeMs, restoreTimeMs }: Restoration,
+  salvage: SalvageFacts | undefined,
 ): WrittenReplica {
-  const { backup, cutTimeMs, restoreTimeMs } = restoration
-  const { shard, replicaId } = assignment
-  const files = new ReplicaFiles(
-    disk,
-    folder,
-    { identity, shard, replicaId },
-    partition.shard.start,
-  )
-  const checkpoint = (machine: PartitionMachine): void =>
-    files.checkpoint(machine.freeze(everyLevel))
-  const write = (entry: LogEntry, { roll }: { roll: boolean }, machine: PartitionMachine): void => {
-    files.append(entry)
-    copied(entry.sizeBytes)
-    if (!roll) return
-    files.roll()
-    checkpoint(machine)
-  }
+  const open = log.open(firstRuleOf(topic))
+  if (open === undefined) throw unreadable(log)
+  const { files, machine } = open
   try {
-    const machine = replayPartition(backup, partition, { begun: checkpoint, entry: write })
-    const startIndex = partition.shard.start.index
-    const restore = { topic: partition.topic, partition: shard.partition, startIndex, salvage }
-    for (const entry of restoreEntries(machine, { ...restore, cutTimeMs, restoreTimeMs })) {
-      write(entry, machine.apply(entry), machine)
-    }
+    const startIndex = files.start.index
+    const restore = { topic, partition: assignment.shard.partition, startIndex, salvage }
+    for (const entry of restoreEntries(machine, { ...restore, cutTimeMs, restoreTimeMs }))
+      store(open, entry, machine.apply(entry))
     const entry = configurationEntry(machine, assignment)
-    write(entry, machine.apply(entry), machine)
-    checkpoint(machine)
+    store(open, entry, machine.apply(entry))
+    checkpoint(open)
     return finished(files, assignment.configuration)
   } finally {
     files.close()

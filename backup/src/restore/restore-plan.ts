@@ -122,7 +122,7 @@ export function openRestoration(
   from: BackupFolder,
   plan: PublicPlan,
   restore: PlanRestore,
-  unpacking: Pick<RestoreRequest, 'scratch' | 'progress'>,
+  metadataAt: (point: RestorePoint) => Pick<Restoration, 'backup' | 'old'>,
 ): Restoration {
   const differs = (what: string): QuorateError => {
     const detail = `${what} in ${from.folder} differs from the one for which the cluster plan was written; copy that backup to this machine`
@@ -133,11 +133,7 @@ export function openRestoration(
   const journal = restore.point && readPoint(from, restore.point.name)
   if (journal?.sha256 !== restore.point?.sha256) throw differs(`restore point ${journal?.name}`)
   const point = { base, journal }
-  const restoration = restorationOf(
-    { point, ...metadataOf(point, unpacking) },
-    plan,
-    restore.timeMs,
-  )
+  const restoration = restorationOf({ point, ...metadataAt(point) }, plan, restore.timeMs)
   if (sha256Of(restoration.restored) !== restore.metadataSha256) {
     const detail =
       'the cluster plan was edited, or written by another version of quorate; write a new plan, and format every node from it with the same version'

@@ -40,6 +40,7 @@ import { jsonText } from '../common/output.ts'
 import { randomPlan, readPlanFile } from '../common/plan-file.ts'
 import { fabricText } from '../common/text.ts'
 import { authorityOf, certificateReport } from './cert.ts'
+import type { StandbyLock } from './standby-lock.ts'
 
 /** Asks the plan's other nodes about `node`. It rejects if one knows it already, and otherwise returns a note. */
 type AskPeers = (plan: ClusterPlan, node: string, planFile: string) => Promise<string>
@@ -57,6 +58,7 @@ interface FormatOptions extends Partial<FabricFlags> {
   readonly backupId?: string
   readonly at?: string
   readonly yes?: boolean
+  readonly standby?: boolean
 }
 
 export function define(server: CliCommand): void {
@@ -89,7 +91,10 @@ function defineFormat(server: CliCommand): void {
     )
     .option('--plan <file>', 'format a data directory from this cluster plan')
     .option('--node <id>', 'with --plan: the id of the node, such as n1')
-    .option('--data <dir>', 'with --plan: the data directory, which must be empty or not exist')
+    .option(
+      '--data <dir>',
+      'with --plan or --standby: the data directory, which must be empty or not exist',
+    )
     .option(
       '--tls-name <host>',
       "with --plan: a host name or IP address for the node's certificate, besides the plan's hosts and loopback; can be repeated",
@@ -111,8 +116,13 @@ function defineFormat(server: CliCommand): void {
       '--yes',
       'restore a salvaged backup, or one whose logs disagree about a transaction, without asking',
     )
+    .option(
+      '--standby',
+      'with --backup and --data: keep copying the backup until stopped, so that a later format with --plan is fast',
+    )
     .example('quorate server format --plan plan.json --node n1 --data /var/lib/quorate/n1')
     .action((options: FormatOptions) => {
+      if (options.standby) return startStandby(options)
       const flags = fabricFlagsOf(options, process.env)
       const fabric = flags && { ...flags, isRequired: options.fabric !== undefined }
       return runFormat(options, async (plan, node, file) =>
@@ -138,6 +148,21 @@ function defineStart(server: CliCommand): void {
     else start.option(`${flag} <${value}>`, text)
   }
   start.example('quorate server start --data /var/lib/quorate/n1 --listen 127.0.0.1:4222')
+}
+
+async function startStandby({ standby: _, backup, data, ...others }: FormatOptions): Promise<void> {
+  const [other] = Object.keys(others)
+  if (other !== undefined) {
+    const flag = other.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
+    throw new UsageError(
+      `--standby takes only --backup and --data; give --${flag} later, when you take over`,
+    )
+  }
+  if (backup === undefined || data === undefined)
+    throw new UsageError('give --standby with --backup and --data')
+  const { interruption } = await import('../common/connection.ts')
+  const signal = interruption()
+  await (await import('./standby.ts')).runStandby(backup, resolve(data), signal)
 }
 
 /** Writes the plan of a new cluster, or formats one data directory from a plan. Only `askPeers` uses the network. */
@@ -258,7 +283,9 @@ async function formatFrom(
   const isSigned = plan.authority !== undefined && planNode(plan, node) !== undefined
   const text = isSigned ? await nodeCertificateOf(plan, node, names) : undefined
   let note = ''
+  let standby: StandbyLock | undefined
   try {
+    standby = await (await import('./standby-lock.ts')).lockStandby(data)
     // A directory that is in use gets its own error, which says to start the node instead of replacing it.
     if (askPeers !== undefined && createNodeDisk().listSync(data).length === 0)
       note = await askPeers(plan, node, file)
@@ -267,7 +294,11 @@ async function formatFrom(
     else await (await import('./restore.ts')).formatFromBackup(plan, node, data, backup)
   } catch (error) {
     throw folderError(error, `--data ${data}`)
+  } finally {
+    standby?.release()
   }
+  if (standby !== undefined && existsSync(`${data}.standby`))
+    note += `note: the node does not need ${data}.standby, so you can delete that directory\n`
   process.stderr.write(
     `formatted ${data} for node ${node} of cluster ${plan.clusterId}\n` +
       (backup === undefined
@@ -297,8 +328,10 @@ async function runStart(flags: Readonly<Record<string, unknown>>): Promise<void>
     // Every acknowledged write is on disk, so an abrupt exit loses nothing.
     process.once('disconnect', () => setTimeout(() => process.exit(1), orphanMs).unref())
   }
+  let data: string | undefined
   try {
     const config = parseServerConfig({ flags, environment: process.env })
+    data = config.data
     const code = await runServer(config, await networkControlledByDev())
     // Client sockets may keep the event loop alive. Everything else is already closed.
     process.exit(code)
@@ -308,6 +341,9 @@ async function runStart(flags: Readonly<Record<string, unknown>>): Promise<void>
     if (process.connected) process.disconnect()
     // The only login that a starting node makes is the one to the NATS server of its fabric.
     const isRefused = error instanceof QuorateError && error.code === 'QUORATE_PERMISSION'
-    throw isRefused ? new GuidedError(error, { next: natsLoginAdvice }) : error
+    if (isRefused) throw new GuidedError(error, { next: natsLoginAdvice })
+    throw data === undefined
+      ? error
+      : (await import('./standby-lock.ts')).explainStandby(error, data)
   }
 }

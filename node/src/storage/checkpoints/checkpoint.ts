@@ -103,12 +103,10 @@ function encodeHeader(
   view.setUint32(0, magic)
   view.setUint32(8, formatVersion)
   view.setUint32(12, headerBytes)
-  writeHex(view, 16, owner.identity.clusterId)
-  writeHex(view, 24, owner.identity.incarnation)
+  writeReplica(view, owner)
   writeUint64(view, 32, owner.shard.topicId)
   view.setUint32(40, owner.shard.partition)
   view.setUint32(44, chunkBytes)
-  writeUint64(view, 48, owner.replicaId)
   writeUint64(view, 56, checkpoint.index)
   writeUint64(view, 64, checkpoint.term)
   view.setUint32(72, checkpoint.chain.high)
@@ -120,6 +118,25 @@ function encodeHeader(
   return bytes
 }
 
+function writeReplica(view: DataView, { identity, replicaId }: SegmentOwner): void {
+  writeHex(view, 16, identity.clusterId)
+  writeHex(view, 24, identity.incarnation)
+  writeUint64(view, 48, replicaId)
+}
+
+/**
+ * Returns a copy of the header at the start of `bytes` with the cluster, node and replica of `owner`. The shard
+ * stays. Returns undefined if the header is damaged.
+ */
+export function headerForOwner(owner: SegmentOwner, bytes: Uint8Array): Uint8Array | undefined {
+  const headerBytes = intactHeaderBytes(bytes)
+  if (headerBytes === undefined) return undefined
+  const copy = Uint8Array.from(bytes.subarray(0, headerBytes))
+  writeReplica(viewOf(copy), owner)
+  viewOf(copy).setUint32(4, crc32c(copy.subarray(8)))
+  return copy
+}
+
 /**
  * Decodes the header from the first bytes of a file. Returns undefined if it is damaged or belongs
  * to another replica, and `version` if it has another format version.
@@ -129,12 +146,9 @@ export function decodeHeader(
   bytes: Uint8Array,
   fileBytes: number,
 ): CheckpointHeader | 'version' | undefined {
-  if (bytes.byteLength < preludeBytes) return undefined
+  const headerBytes = intactHeaderBytes(bytes)
+  if (headerBytes === undefined) return undefined
   const view = viewOf(bytes)
-  const headerBytes = view.getUint32(12)
-  if (view.getUint32(0) !== magic || headerBytes < preludeBytes) return undefined
-  if (headerBytes > bytes.byteLength) return undefined
-  if (view.getUint32(4) !== crc32c(bytes.subarray(8, headerBytes))) return undefined
   if (view.getUint32(8) !== formatVersion) return 'version'
   if (!isOf(owner, view)) return undefined
   const stateBytes = readUint64(view, 80)
@@ -147,6 +161,16 @@ export function decodeHeader(
     stateBytes,
   }
   return { checkpoint, headerBytes, crcOf: (chunk) => view.getUint32(preludeBytes + 4 * chunk) }
+}
+
+/** Returns the size of the header at the start of `bytes`, or undefined unless it matches its CRC. */
+function intactHeaderBytes(bytes: Uint8Array): number | undefined {
+  if (bytes.byteLength < preludeBytes) return undefined
+  const view = viewOf(bytes)
+  const headerBytes = view.getUint32(12)
+  if (view.getUint32(0) !== magic || headerBytes < preludeBytes) return undefined
+  if (headerBytes > bytes.byteLength) return undefined
+  return view.getUint32(4) === crc32c(bytes.subarray(8, headerBytes)) ? headerBytes : undefined
 }
 
 function isOf(owner: SegmentOwner, view: DataView): boolean {

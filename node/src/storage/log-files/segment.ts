@@ -214,7 +214,8 @@ function readBlocksSync(file: DiskFile, state: ManifestSegment): IndexBlock[] | 
   return blocks.reverse()
 }
 
-function readIndexBlockSync(file: DiskFile, position: number): IndexBlock | undefined {
+/** Returns undefined unless there is an intact index block at this position. */
+export function readIndexBlockSync(file: DiskFile, position: number): IndexBlock | undefined {
   const headerBytes = new Uint8Array(entryHeaderBytes)
   readBytesSync(file, headerBytes, position)
   const header = decodeEntryHeader(viewOf(headerBytes), 0)

@@ -7,10 +7,11 @@ import { accessLevel } from '../../limits/level.ts'
 import { required } from '../../observe/invariants.ts'
 import { ifDisksLost } from '../../text/no-quorum.ts'
 import { type Disk, DiskError, folderOf, quorateErrorOf } from '../disk/disk.ts'
+import { ensureFolderSync, removeTreeSync } from '../disk/folders.ts'
 import { accessPath, encodeAccess } from '../folder/access-file.ts'
 import { writeNewFileSync } from '../folder/checked-text.ts'
 import { type Identity, isFounder, writeIdentitySync } from '../folder/identity.ts'
-import { replicaFolder } from '../folder/layout.ts'
+import { replicaFolder, shardsFolder } from '../folder/layout.ts'
 import { emptyManifest, type ManifestShard, writeManifestsSync } from '../folder/manifest.ts'
 import {
   type ClusterPlan,
@@ -51,7 +52,8 @@ export function formatNode(disk: Disk, plan: ClusterPlan, nodeId: string, folder
 
 /**
  * Like `formatNode`, but lets `restore` write the replicas. It must be given for the founding nodes of a plan that
- * restores a backup, and for no other node.
+ * restores a backup, and for no other node. `prepared` is an unfinished data directory to use instead of
+ * `<folder>.tmp`. The directories of its replicas are left to `restore`, and are kept if the format fails.
  */
 export function formatNodeWith(
   disk: Disk,
@@ -59,6 +61,7 @@ export function formatNodeWith(
   nodeId: string,
   folder: string,
   restore: WriteReplicas | undefined,
+  prepared?: string,
 ): void {
   const checked = parsePlan(JSON.stringify(plan))
   const node = planNode(checked, nodeId)
@@ -71,15 +74,39 @@ export function formatNodeWith(
   }
   const problem = backupProblem(checked, node, restore !== undefined)
   if (problem !== undefined) throw new QuorateError('QUORATE_INVALID_ARGUMENT', problem)
-  if (disk.listSync(folder).length > 0) throw new QuorateError('QUORATE_DATA_EXISTS', folder)
+  vacate(disk, folder)
+  const temporary = prepared ?? `${folder}.tmp`
+  const clear = (): void =>
+    (prepared === undefined ? removeTreeSync : keepOnlyReplicas)(disk, temporary)
   const writeEmpty: WriteReplicas = (temporary, identity) =>
     writeEmptyMetadata(disk, temporary, identity, node)
   try {
-    formatSync(disk, checked, node, folder, restore ?? writeEmpty)
+    clear()
+    formatSync(disk, checked, node, { folder, temporary }, restore ?? writeEmpty)
   } catch (error) {
-    discard(disk, temporaryOf(folder))
+    try {
+      // A restore may have filled the disk.
+      clear()
+    } catch {
+      // The caller reports the first error, and the next format deletes the files.
+    }
     throw quorateErrorOf(error)
   }
+}
+
+/**
+ * Makes sure that a finished data directory can be renamed to `folder`, by removing an empty directory there. That
+ * fails for a mount point, so call it before copying a backup. Throws QUORATE_DATA_EXISTS if `folder` is not empty.
+ */
+export function vacate(disk: Disk, folder: string): void {
+  if (disk.listSync(folder).length > 0) throw new QuorateError('QUORATE_DATA_EXISTS', folder)
+  if (disk.existsSync(folder)) replacing(folder, () => disk.removeSync(folder))
+}
+
+/** Deletes everything but the replicas' directories from an unfinished data directory. */
+export function keepOnlyReplicas(disk: Disk, folder: string): void {
+  for (const path of disk.listSync(folder).map((name) => `${folder}/${name}`))
+    if (path !== shardsFolder(folder)) removeTreeSync(disk, path)
 }
 
 /** An empty founding node would vote as if it had the restored logs, and two of them could elect an empty leader. */
@@ -97,31 +124,15 @@ function backupProblem(
     : `${node.id} was added or replaced after the restore and copies its data from the other nodes, so leave out --backup`
 }
 
-function temporaryOf(folder: string): string {
-  return `${folder}.tmp`
-}
-
-/** Deletes what a failed format has written, because a restore may have filled the disk. */
-function discard(disk: Disk, temporary: string): void {
-  try {
-    removeTreeSync(disk, temporary)
-  } catch {
-    // The caller reports the first error, and the next format deletes the directory.
-  }
-}
-
 function formatSync(
   disk: Disk,
   checked: ClusterPlan,
   node: PlanNode | JoinedNode,
-  folder: string,
+  { folder, temporary }: { readonly folder: string; readonly temporary: string },
   writeReplicas: WriteReplicas,
 ): void {
-  const temporary = temporaryOf(folder)
-  // An existing empty directory is replaced. That fails if it is a mount point, so try it before copying a backup.
-  if (disk.existsSync(folder)) replacing(folder, () => disk.removeSync(folder))
-  removeTreeSync(disk, temporary)
-  for (const name of ['', '/wal', '/groups', '/trash']) disk.makeFolderSync(`${temporary}${name}`)
+  for (const name of ['', '/wal', '/groups', '/trash'])
+    ensureFolderSync(disk, `${temporary}${name}`)
   const identity: Identity = {
     formatVersion: checked.formatVersion,
     clusterId: checked.clusterId,
@@ -186,22 +197,4 @@ function firstRecord(plan: PublicPlan, node: PlanNode | JoinedNode): HardStateRe
     configurationTerm: 0,
     tailUnknown: false,
   }
-}
-
-/** Deletes a directory tree that an interrupted format has left behind. */
-function removeTreeSync(disk: Disk, path: string): void {
-  if (!disk.existsSync(path)) return
-  for (const name of disk.listSync(path)) removeAny(disk, `${path}/${name}`)
-  disk.removeSync(path)
-}
-
-function removeAny(disk: Disk, path: string): void {
-  let isFolder = true
-  try {
-    disk.listSync(path)
-  } catch {
-    isFolder = false
-  }
-  if (isFolder) removeTreeSync(disk, path)
-  else disk.removeSync(path)
 }

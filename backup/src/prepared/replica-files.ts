@@ -1,19 +1,20 @@
 // Writes the directory of one restored replica: its segments and checkpoints, in the same form in which a running
-// node would have left them. It keeps one buffer and the sparse index of one segment in memory. Nothing here needs
-// to be atomic, because the data directory is renamed into place only when it is complete.
+// node would have left them. It keeps one buffer and the sparse index of one segment in memory. It only creates files
+// and appends to them, so whatever `sync` has reported stays valid, and a later process can continue from there.
 import { encodeCheckpoint, type FrozenState } from '@quorate/node/storage/checkpoints/checkpoint'
 import type { Disk, DiskFile } from '@quorate/node/storage/disk/disk'
 import type { Identity } from '@quorate/node/storage/folder/identity'
-import { checkpointPath, replicaFolder, segmentPath } from '@quorate/node/storage/folder/layout'
+import { checkpointPath, segmentPath } from '@quorate/node/storage/folder/layout'
 import type { ManifestSegment, ManifestShard } from '@quorate/node/storage/folder/manifest'
 import { defaultIndexIntervalBytes } from '@quorate/node/storage/folder/options'
 import { encodeEntryHeader } from '@quorate/node/storage/log/entry-format'
-import { type LogEntry, shardKey } from '@quorate/node/storage/log/log-entry'
+import type { LogEntry } from '@quorate/node/storage/log/log-entry'
 import type { LogMark } from '@quorate/node/storage/log/log-view'
 import type { SegmentOwner } from '@quorate/node/storage/log-files/segment'
 import {
   encodeIndexBlock,
   encodeSegmentHeader,
+  type IndexRun,
   indexBlockOf,
 } from '@quorate/node/storage/log-files/segment-format'
 import { SegmentIndexer } from '@quorate/node/storage/log-files/segment-indexer'
@@ -21,7 +22,26 @@ import { SegmentIndexer } from '@quorate/node/storage/log-files/segment-indexer'
 /** Small entries are gathered into writes of this size. */
 const bufferBytes = 256 * 1024
 
-type Owner = SegmentOwner & { readonly identity: Pick<Identity, 'formatVersion'> }
+/** The node for which files are written. Its `formatVersion` is the feature level of their formats. */
+export type FileIdentity = Pick<Identity, 'clusterId' | 'incarnation' | 'formatVersion'>
+
+export interface ReplicaOwner extends SegmentOwner {
+  readonly identity: FileIdentity
+}
+
+/** The segments of a log that is still being written. */
+export interface WrittenLog {
+  /** The position just before the first entry. */
+  readonly start: LogMark
+  /** Invariant: all but the last have ended. One that has not ended has no index block yet. */
+  readonly segments: readonly ManifestSegment[]
+}
+
+/** Where an earlier `ReplicaFiles` has stopped. There must be a checkpoint at the end of its log. */
+export interface ResumedLog extends WrittenLog {
+  /** The sparse index of the last segment. Invariant: it is given exactly if that segment has not ended. */
+  readonly openIndex: IndexRun | undefined
+}
 
 interface OpenSegment {
   readonly file: DiskFile
@@ -31,12 +51,17 @@ interface OpenSegment {
   writtenBytes: number
 }
 
+export function lastOf({ start, segments }: WrittenLog): LogMark {
+  return segments.at(-1)?.last ?? start
+}
+
 export class ReplicaFiles {
   readonly #disk: Disk
   readonly #folder: string
-  readonly #owner: Owner
-  readonly #start: LogMark
-  readonly #segments: ManifestSegment[] = []
+  readonly #owner: ReplicaOwner
+  #start: LogMark
+  /** The segments before the open one. */
+  #segments: ManifestSegment[] = []
   readonly #buffer = new Uint8Array(bufferBytes)
   #bufferedBytes = 0
   #open: OpenSegment | undefined
@@ -44,14 +69,19 @@ export class ReplicaFiles {
   /** The index of the newest checkpoint. The empty state at index 0 needs none. */
   #checkpointIndex = 0
 
-  /** Creates the replica's directory in the data directory `dataFolder`. Its log begins after `start`. */
-  constructor(disk: Disk, dataFolder: string, owner: Owner, start: LogMark) {
+  /** Begins a log after the given position, or continues one. `folder` must exist, and have no other files. */
+  constructor(disk: Disk, folder: string, owner: ReplicaOwner, from: LogMark | ResumedLog) {
     this.#disk = disk
-    this.#folder = replicaFolder(dataFolder, shardKey(owner.shard), owner.replicaId)
+    this.#folder = folder
     this.#owner = owner
-    this.#start = start
-    this.#last = start
-    disk.makeFolderSync(this.#folder)
+    this.#start = 'segments' in from ? from.start : from
+    this.#last = this.#start
+    if ('segments' in from) this.#resume(from)
+  }
+
+  /** The position just before the first entry. */
+  get start(): LogMark {
+    return this.#start
   }
 
   /** The position of the last entry, or the log start if there is none. */
@@ -74,12 +104,12 @@ export class ReplicaFiles {
   }
 
   /** Writes the machine's state after the last entry, unless that checkpoint exists. */
-  checkpoint(state: FrozenState): void {
+  checkpoint(freeze: () => FrozenState): void {
     const { index, term, chain } = this.#last
     if (index === this.#checkpointIndex) return
     const file = this.#disk.openSync(checkpointPath(this.#folder, index), 'create')
     try {
-      for (const write of encodeCheckpoint(this.#owner, { index, term, chain, state })) {
+      for (const write of encodeCheckpoint(this.#owner, { index, term, chain, state: freeze() })) {
         let { position } = write
         for (const piece of write.pieces) {
           file.writeSync(piece, position)
@@ -91,6 +121,26 @@ export class ReplicaFiles {
       file.close()
     }
     this.#checkpointIndex = index
+  }
+
+  /** Removes the ended segments up to this index from the log. The caller deletes their files. */
+  forgetThrough(index: number): void {
+    this.#start = this.#segments.findLast(({ last }) => last.index <= index)?.last ?? this.#start
+    this.#segments = this.#segments.filter(({ last }) => last.index > index)
+  }
+
+  /** Makes everything durable, and returns what is needed to continue the log. */
+  sync(): ResumedLog {
+    const segments = [...this.#segments]
+    const open = this.#open
+    if (open !== undefined) {
+      this.#flush(open)
+      open.file.syncSync()
+      const { firstIndex, writtenBytes: sizeBytes } = open
+      segments.push({ firstIndex, last: this.#last, sizeBytes, indexPosition: 0, ended: false })
+    }
+    this.#disk.syncFolderSync(this.#folder)
+    return { start: this.#start, segments, openIndex: open?.indexer }
   }
 
   /** Makes everything durable, and returns the replica's part of the data directory's manifest. */
@@ -105,6 +155,22 @@ export class ReplicaFiles {
   close(): void {
     this.#open?.file.close()
     this.#open = undefined
+  }
+
+  #resume(log: ResumedLog): void {
+    this.#last = lastOf(log)
+    this.#checkpointIndex = this.#last.index
+    this.#segments = log.segments.filter(({ ended }) => ended)
+    const open = log.segments.at(-1)
+    if (open === undefined || log.openIndex === undefined) return
+    const { rows, maxTimestampsMs = [] } = log.openIndex
+    const indexer = new SegmentIndexer(defaultIndexIntervalBytes, rows.at(-1)?.position)
+    for (const row of rows) indexer.rows.push(row)
+    for (const [at, timestampMs] of maxTimestampsMs.entries())
+      indexer.maxTimestampsMs[at] = timestampMs
+    const { firstIndex, sizeBytes: writtenBytes } = open
+    const file = this.#disk.openSync(segmentPath(this.#folder, firstIndex), 'write')
+    this.#open = { file, firstIndex, indexer, writtenBytes }
   }
 
   #beginSegment(): OpenSegment {
