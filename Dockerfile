@@ -7,8 +7,11 @@ RUN npm ci --include-workspace-root --workspace quorate --workspace console --ig
   && npm run pack
 WORKDIR /quorate
 # With the repository's lock file, npm installs the versions that were tested, and only those that the package needs.
+# The image also gets the AWS SDK, which the package leaves optional.
 RUN tar -xzf /source/.pack/tarballs/quorate-[0-9]*.tgz --strip-components 1 \
   && cp /source/package-lock.json . \
+  && npm pkg delete peerDependencies peerDependenciesMeta \
+  && npm pkg set dependencies.@aws-sdk/client-s3=3 \
   && npm install --omit=dev --ignore-scripts --no-audit --no-fund \
   && rm package-lock.json
 

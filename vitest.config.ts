@@ -117,8 +117,13 @@ export default defineConfig({
     testTimeout: 30_000,
     setupFiles: ['scripts/testing/seed-properties.ts', 'scripts/testing/restore-globals.ts'],
     reporters: ['default', new SkipReporter()],
-    // Tests start hundreds of processes from the same sources.
-    env: { NODE_COMPILE_CACHE: resolve(import.meta.dirname, 'node_modules/.cache/compile') },
+    env: {
+      // Tests start hundreds of processes from the same sources.
+      NODE_COMPILE_CACHE: resolve(import.meta.dirname, 'node_modules/.cache/compile'),
+      // A test that forgets to name its own S3 server fails at once, instead of reaching Amazon or a metadata service.
+      AWS_ENDPOINT_URL: 'unset://127.0.0.1',
+      AWS_EC2_METADATA_DISABLED: 'true',
+    },
     coverage: {
       include: ['{protocol,raft,actors,client,node,backup,laboratory,cli}/src/**/*.ts'],
       reporter: ['text-summary', 'html', 'lcovonly'],

@@ -123,6 +123,7 @@ jobs:
       - run: .ci/install frameworks
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/install python
+      - run: .ci/install stores
       - run: sudo env "PATH=$PATH" .ci/install containers
       # The tests create cgroups and network namespaces, which needs root. They build the image from npm's cache.
       - name: Run the long tier as root

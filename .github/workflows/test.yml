@@ -63,6 +63,8 @@ jobs:
             3.11
       - run: .ci/install ruff
       - run: .ci/install python
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/install stores
       - run: .ci/lint
       # The tests of full disks mount a small file system, which needs root.
       - name: Run the full tier as root

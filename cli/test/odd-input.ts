@@ -337,7 +337,8 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   ],
   'quorate backup create dir': [
     ['', 'is empty'],
-    ['s3://bucket/prod', 'must be a local path, not a URL'],
+    ['gs://bucket/prod', 'must be a local path or s3://BUCKET/PREFIX'],
+    ['s3://', 'must have the form s3://BUCKET/PREFIX'],
   ],
   'quorate backup create --keep': [
     ['0', '--keep must be a whole number of at least 1, or a duration such as 36h or 14d, not 0'],
@@ -709,7 +710,7 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
     ['NEW', '--server is for a running cluster'],
   ],
   'quorate backup ls dir': [...folder, ['TEXT', 'text contains no backup']],
-  'quorate backup verify dir': [...folder, ['s3://backups/prod', 'a local path, not a URL']],
+  'quorate backup verify dir': [...folder, ['https://127.0.0.1/backups', 'AWS_ENDPOINT_URL']],
   'quorate backup verify --backup-id': [['', '--backup-id is empty']],
   'quorate storage dump dir': folder,
   'quorate storage dump --topic': [['', '--topic is empty']],

@@ -32,13 +32,15 @@ export interface BucketDiskOptions {
   readonly store: ObjectStore
   /** The URL of the backup directory, in the form that `parseBucketUrl` returns. */
   readonly folder: string
-  /** Called each time that a request has failed and will be retried. */
-  waiting?: ((obstacle: string) => void) | undefined
-  /** Called at least once a second while `syncFolderSync` waits for uploads. */
+  /** Called each time that a request has failed and will be retried, with the time since its first attempt. */
+  waiting?: ((obstacle: string, waitedMs: number) => void) | undefined
+  /** Called about once a second while a blocking method waits for uploads. It counts all uploads of this disk. */
   uploading?: ((doneBytes: number, totalBytes: number) => void) | undefined
 }
 
 const pageKeysMax = 1000
+/** A shorter wait for room in the spool is part of normal copying, whose own progress is shown. */
+const quietWaitMs = 2000
 
 export class BucketDisk implements Disk {
   readonly bucket: BucketAccess = {
@@ -60,6 +62,16 @@ export class BucketDisk implements Disk {
     this.#changes = new BucketChanges(this.#requests)
     this.#downloads = new BucketDownloads(this.#requests)
     this.#temporaryFolder = `${folder}/${temporaryName}`
+  }
+
+  /** Throws unless the backup directory can be listed. It may be empty. */
+  checkAccess(): void {
+    this.#pages(this.#prefixOf(this.#options.folder), 1).next()
+  }
+
+  /** Waits for the deletions that no sync has waited for. Call it before `close`, unless the command has failed. */
+  finishDeletions(): void {
+    this.#changes.waitSync(() => !this.#changes.hasDeletion())
   }
 
   openSync(path: string, mode: OpenMode): DiskFile {
@@ -116,7 +128,7 @@ export class BucketDisk implements Disk {
 
   renameSync(from: string, to: string): void {
     this.#upload(from, to)
-    this.#changes.waitSync(() => this.#changes.hasRoom())
+    this.#waitForUploads(() => this.#changes.hasRoom(), quietWaitMs)
   }
 
   rename(from: string, to: string, done: Done): void {
@@ -133,16 +145,7 @@ export class BucketDisk implements Disk {
   }
 
   syncFolderSync(_folder: string): void {
-    const changes = this.#changes
-    const beforeBytes = changes.uploadedBytes
-    const totalBytes = changes.pendingBytes
-    changes.waitSync(
-      () => !changes.has(),
-      () => {
-        if (totalBytes > 0)
-          this.#options.uploading?.(changes.uploadedBytes - beforeBytes, totalBytes)
-      },
-    )
+    this.#waitForUploads(() => !this.#changes.has(), 0)
   }
 
   /** After a failure, another call tries the failed uploads again. */
@@ -163,6 +166,16 @@ export class BucketDisk implements Disk {
     for (const spool of this.#temporary.values()) spool.close()
     this.#temporary.clear()
     this.#changes.close()
+  }
+
+  #waitForUploads(isReady: () => boolean, quietMs: number): void {
+    const { store, uploading } = this.#options
+    const sinceMs = store.monotonicMs()
+    this.#changes.waitSync(isReady, () => {
+      const { uploadedBytes, pendingBytes } = this.#changes
+      if (pendingBytes > 0 && store.monotonicMs() - sinceMs >= quietMs)
+        uploading?.(uploadedBytes, uploadedBytes + pendingBytes)
+    })
   }
 
   #upload(from: string, to: string): boolean {

@@ -57,6 +57,10 @@ export class BucketChanges {
     return this.#changes.some(({ request }) => matches(request.key))
   }
 
+  hasDeletion(): boolean {
+    return this.#changes.some(({ request }) => request.kind === 'delete')
+  }
+
   /** Blocks until `isReady` is true. Throws if a change fails before that. */
   waitSync(isReady: () => boolean, stillWaiting?: () => void): void {
     if (!isReady()) this.#retryReported()

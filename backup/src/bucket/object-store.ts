@@ -1,4 +1,4 @@
-// The interface of an object store, as far as a backup needs one. One implementation speaks to S3, and the
+// The interface of an object store, as far as a backup needs one. s3-store.io.ts implements it for S3, and the
 // laboratory has a simulated one. A store makes each request once, and requests.ts decides about retries.
 
 /** A local file that holds an object until it has been uploaded. It has no name, so it vanishes with the process. */

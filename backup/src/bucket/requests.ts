@@ -23,9 +23,13 @@ export class BucketRequests {
   readonly store: ObjectStore
   /** The URL of the bucket, without a prefix. */
   readonly root: string
-  readonly #waiting: ((obstacle: string) => void) | undefined
+  readonly #waiting: ((obstacle: string, waitedMs: number) => void) | undefined
 
-  constructor(store: ObjectStore, root: string, waiting?: (obstacle: string) => void) {
+  constructor(
+    store: ObjectStore,
+    root: string,
+    waiting?: (obstacle: string, waitedMs: number) => void,
+  ) {
     this.store = store
     this.root = root
     this.#waiting = waiting
@@ -47,9 +51,10 @@ export class BucketRequests {
       if ('value' in outcome) call.outcome = outcome as { value: StoreReplies[Request['kind']] }
       else {
         const { reason, advice, isTransient } = outcome.failure
-        const hasTime = attempts < attemptsMin || this.store.monotonicMs() - sinceMs < giveUpMs
+        const waitedMs = this.store.monotonicMs() - sinceMs
+        const hasTime = attempts < attemptsMin || waitedMs < giveUpMs
         if (isTransient && hasTime && !call.isAbandoned) {
-          this.#waiting?.(`${this.root}: ${reason}`)
+          this.#waiting?.(`${this.root}: ${reason}`, waitedMs)
           this.store.send(
             request,
             Math.min(firstDelayMs * 2 ** (attempts - 1), delayMsMax),

@@ -4,7 +4,7 @@ import * as fs from 'node:fs'
 import { lockWithSocket, type SocketLock } from '@quorate/node/storage/folder/socket-lock.io'
 import { QuorateError } from '@quorate/protocol'
 
-export type BackupLock = Omit<SocketLock, 'isTakenOver'>
+export type BackupLock = Pick<SocketLock, 'name' | 'isHeld' | 'release'>
 
 /** Creates the directory if needed, and locks it. Fails with QUORATE_BACKUP_IN_USE if another run holds the lock. */
 export async function lockBackupFolder(folder: string): Promise<BackupLock> {

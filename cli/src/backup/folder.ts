@@ -1,6 +1,7 @@
-// Opens the backup directory that a command's argument names. All backup commands get their `Disk` here.
+// Opens the backup directory that a command's argument names, which is a path or an s3:// URL. All backup commands get their `Disk` here.
 import { existsSync, realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { isBucketUrl, parseBucketUrl } from '@quorate/backup/bucket/bucket-url'
 import type { BackupFolder } from '@quorate/backup/files/layout'
 import type { BackupLock } from '@quorate/backup/files/lock.io'
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
@@ -21,6 +22,8 @@ export async function withBackupFolder<Result>(
   given: string,
   use: (from: BackupFolder) => Result | Promise<Result>,
 ): Promise<Result> {
+  if (isBucketUrl(given))
+    return (await import('./bucket.ts')).withBucket(parseBucketUrl(given), use)
   return use({ disk: createNodeDisk(), folder: backupFolderOf(given) })
 }
 
@@ -29,17 +32,24 @@ export async function withBackupTarget<Result>(
   given: string,
   use: (to: BackupTarget) => Result | Promise<Result>,
 ): Promise<Result> {
+  if (isBucketUrl(given)) {
+    const { noLock, withBucket } = await import('./bucket.ts')
+    // No signal handler runs while the command is blocked on a request. Signals therefore end it in the default way,
+    // which loses only the unfinished uploads.
+    const parts = { lock: async () => noLock(), interruption: () => new AbortController().signal }
+    return withBucket(parseBucketUrl(given), (to) => use({ ...to, ...parts }))
+  }
   const folder = targetFolderOf(given)
   const lock = async (): Promise<BackupLock> =>
     (await import('@quorate/backup/files/lock.io')).lockBackupFolder(folder)
   return use({ disk: createNodeDisk(), folder, lock, interruption })
 }
 
-/** Returns the absolute path. It refuses a URL, which would otherwise create a local directory such as `s3:`. */
+/** Returns the absolute path. It refuses a URL, which would otherwise create a local directory such as `gs:`. */
 function backupFolderOf(given: string): string {
   if (/^[a-z][a-z0-9+.-]*:\/\//i.test(given)) {
     throw new UsageError(
-      'the backup directory must be a local path, not a URL; copy it to or from remote storage with a tool such as rclone',
+      "the backup directory must be a local path or s3://BUCKET/PREFIX, and no other URL; for any store with an S3 interface, put the server's address in AWS_ENDPOINT_URL",
     )
   }
   return resolve(given)

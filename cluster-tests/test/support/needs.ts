@@ -16,6 +16,7 @@ import { isNatsServerInstalled } from '../../src/stock-clients/nats-server.ts'
 import { isInstalled, languages } from '../../src/stock-clients/stock-client.ts'
 import { isApplicationInstalled } from './kafka/applications.ts'
 import { areKafkaClientsInstalled } from './kafka/client-program.ts'
+import { areS3ServersInstalled } from './s3-server.ts'
 import { pathOf } from './small-servers.ts'
 
 export const natsCommand = resolve(import.meta.dirname, '../../../.cache/bin/nats')
@@ -86,6 +87,11 @@ const prerequisites = {
   redis: {
     isMet: () => pathOf('redis-server') !== undefined,
     advice: `Redis is not installed. ${apt('redis-server')}`,
+  },
+  's3-servers': {
+    isMet: areS3ServersInstalled,
+    advice:
+      'SeaweedFS and rclone are not installed. Install micromamba, then run .ci/install stores.',
   },
   'nats-command': {
     isMet: () => existsSync(natsCommand),

@@ -1,0 +1,57 @@
+// Opens a backup directory in a bucket for one command, and tells the user what the bucket makes it wait for.
+// folder.ts loads this file only for an s3:// URL.
+import { randomBytes } from 'node:crypto'
+import { BucketDisk } from '@quorate/backup/bucket/bucket-disk'
+import type { BucketUrl } from '@quorate/backup/bucket/bucket-url'
+import { S3Store } from '@quorate/backup/bucket/s3-store.io'
+import { BucketError } from '@quorate/backup/files/bucket-access'
+import type { BackupFolder } from '@quorate/backup/files/layout'
+import type { BackupLock } from '@quorate/backup/files/lock.io'
+import { GuidedError } from '../common/errors.ts'
+import { printable } from '../common/text.ts'
+import { type ProgressBar, progressBar } from './progress.ts'
+
+/** A request that succeeds within this time of its first attempt is not mentioned. */
+const quietMs = 3000
+const repeatMs = 30_000
+/** The wait for smaller uploads, such as the catalog, is not worth a progress bar. */
+const shownBytesMin = 1024 * 1024
+
+export async function withBucket<Result>(
+  { bucket, folder }: BucketUrl,
+  use: (from: BackupFolder) => Result | Promise<Result>,
+): Promise<Result> {
+  const bar = progressBar()
+  const store = new S3Store({ bucket })
+  const uploading = (doneBytes: number, totalBytes: number): void => {
+    if (totalBytes >= shownBytesMin) bar.show('uploading', doneBytes, totalBytes)
+  }
+  const disk = new BucketDisk({ store, folder, waiting: obstacleNotes(bar), uploading })
+  try {
+    disk.checkAccess()
+    const result = await use({ disk, folder })
+    disk.finishDeletions()
+    return result
+  } catch (error) {
+    throw error instanceof BucketError ? new GuidedError(error, { next: error.advice }) : error
+  } finally {
+    bar.clear()
+    await store.close()
+    disk.close()
+  }
+}
+
+/** A bucket has no lock, because its writers and its pruning tolerate each other. */
+export function noLock(): BackupLock {
+  return { name: randomBytes(8).toString('hex'), isHeld: () => true, release: () => {} }
+}
+
+function obstacleNotes(bar: ProgressBar): (obstacle: string, waitedMs: number) => void {
+  let toldAtMs = Number.NEGATIVE_INFINITY
+  return (obstacle, waitedMs) => {
+    if (waitedMs < quietMs || performance.now() - toldAtMs < repeatMs) return
+    toldAtMs = performance.now()
+    bar.clear()
+    process.stderr.write(`waiting: ${printable(obstacle)}\n`)
+  }
+}
