@@ -16,6 +16,7 @@ import { readEntries, readState } from '../src/files/data-file.ts'
 import { dataPath, manifestPath } from '../src/files/layout.ts'
 import { encodeManifest, filesOf } from '../src/files/manifest.ts'
 import { backupIds, openBackup } from '../src/files/reader.ts'
+import { JournalPruning } from '../src/journal/pruning.ts'
 import { partitionsOf, replayMetadata, replayPartition } from '../src/replay/replay.ts'
 import { verifyBackup } from '../src/replay/verify.ts'
 import {
@@ -283,7 +284,8 @@ describe('what is refused', () => {
       const writer = writerOf(to, { lock: { isHeld: () => isHeld } })
       const contents = source.contents(writer)
       isHeld = false
-      const run = () => (step === 'publish' ? writer.publish(contents) : writer.prune(1))
+      const run = () =>
+        step === 'publish' ? writer.publish(contents) : writer.prune(1, new JournalPruning(to))
       expect(failureOf(run)).toMatch(/^QUORATE_BACKUP_IN_USE/)
       expect(backupIds(to)).toHaveLength(2)
     }
@@ -368,7 +370,7 @@ describe('pruning', () => {
     source.backUp(on(disk))
     disk.damage.apply({ kind: 'flip', path })
     const before = [filesIn(on(disk), 'data'), filesIn(on(disk), 'manifests')]
-    const pruned = writerOf(on(disk)).prune(1)
+    const pruned = writerOf(on(disk)).prune(1, new JournalPruning(on(disk)))
     expect(pruned).toMatchObject({ removedBackups: [], removedFiles: 0, blockedBy: [{ path }] })
     expect([filesIn(on(disk), 'data'), filesIn(on(disk), 'manifests')]).toEqual(before)
   })

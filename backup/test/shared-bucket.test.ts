@@ -120,15 +120,18 @@ describe('one run at a time', () => {
     expect(site.dataKeys).toEqual([...new Set(listed.map((f) => `prod/data/${f.sha256}`))].sort())
   })
 
-  test.each(['deleted', 'truncated'])('a file that was %s is copied again', (how) => {
-    const site = new Site().daily(3)
-    const key = `prod/data/${openBackup(site.folder).manifest.shards[1]!.files.at(-1)!.sha256}`
-    const object = site.bucket.objects.get(key)!
-    if (how === 'deleted') site.bucket.objects.delete(key)
-    else site.bucket.objects.set(key, { ...object, bytes: object.bytes.subarray(1) })
-    expect(indexesIn(openBackup(site.daily(1).folder))).toEqual(range(5, 8))
-    expect(site.source.read).toEqual([range(5, 8)])
-  })
+  test.each(['deleted', 'truncated'])(
+    'a file that was %s is copied again, which repairs the earlier backup',
+    (how) => {
+      const site = new Site().daily(3)
+      const key = `prod/data/${openBackup(site.folder).manifest.shards[1]!.files.at(-1)!.sha256}`
+      const object = site.bucket.objects.get(key)!
+      if (how === 'deleted') site.bucket.objects.delete(key)
+      else site.bucket.objects.set(key, { ...object, bytes: object.bytes.subarray(1) })
+      site.daily(1).expectWhole(8, how)
+      expect(site.source.read).toEqual([range(5, 8)])
+    },
+  )
 
   test('the loss of the newest manifest is noticed', () => {
     const site = new Site().daily(2)

@@ -15,6 +15,7 @@ import type { Keep } from '../src/files/prune.ts'
 import { type Backup, backupIds } from '../src/files/reader.ts'
 import type { ShardWriter } from '../src/files/shard-writer.ts'
 import { BackupWriter, type BackupWriterOptions } from '../src/files/writer.ts'
+import { JournalPruning } from '../src/journal/pruning.ts'
 import { verifyBackup, verifyCatalog } from '../src/replay/verify.ts'
 
 export const plan = planOf(3)
@@ -127,7 +128,7 @@ export class SourceCluster {
     const writer = writerOf(to)
     try {
       const backup = writer.publish({ ...this.contents(writer), ...more })
-      if (keep !== undefined) writer.prune(keep)
+      if (keep !== undefined) writer.prune(keep, new JournalPruning(to))
       return backup
     } finally {
       writer.close()

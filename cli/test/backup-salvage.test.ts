@@ -1,12 +1,14 @@
 // `backup create --data` on the real file system: its lock, its flags and what it prints.
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
+import { objectPath } from '@quorate/backup/journal/names'
 import { dataFolder } from '@quorate/laboratory/simulator/cluster/simulated-node'
 import { readFileSync } from '@quorate/node/storage/folder/checked-text'
 import { lockDataFolder } from '@quorate/node/storage/folder/lock.io'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { filesIn } from '../../backup/test/data-files.ts'
+import { startJournal } from '../../backup/test/take-journal.ts'
 import { TestCluster } from '../../node/test/node/cluster.ts'
 import { backup } from './backup-command.ts'
 
@@ -166,4 +168,40 @@ test.each([
   const target = from === '.' ? `${root}-unused` : join(root, folder!)
   expect((await backup('create', target, flag!, join(root, from!), ...more)).err).toContain(words)
   expect(fs.existsSync(target)).toBe(false)
+})
+
+test('it takes records from the journal, and warns if the newest point is damaged', async () => {
+  const cluster = TestCluster.ready('salvage-journal', 3)
+  const client = cluster.client('n1')
+  client.create('orders')
+  const journal = startJournal(cluster, { folder: '/with-journal' })
+  journal.nextPoint()
+  const behind = stopAndCopy(cluster, 'n3', join(root, 'behind'))
+  for (const value of ['a', 'b']) {
+    cluster.until('a record is stored', () => client.produce('orders', value).error === undefined)
+    journal.nextPoint()
+  }
+  journal.stop()
+  const copy = (path: string): void => {
+    const isFile =
+      ['catalog', ...journal.objects].includes(basename(path)) || /(data|manifests)\/./.test(path)
+    if (isFile) fs.writeFileSync(join(root, path), readFileSync(journal.disk, path)!)
+    else {
+      fs.mkdirSync(join(root, path))
+      for (const name of journal.disk.listSync(path)) copy(`${path}/${name}`)
+    }
+  }
+  copy(journal.folder)
+  const newest = join(root, objectPath(journal, journal.objects.at(-1)!))
+  fs.truncateSync(newest, 10)
+  const { exitCode, out, err } = await backup(
+    'create',
+    join(root, journal.folder),
+    '--data',
+    behind,
+  )
+  expect(exitCode).toBe(0)
+  expect(out).toMatch(/orders +0 +0 .*restore point 20/)
+  expect(err).toContain(`warning: the journal cannot be read completely: ${newest} is truncated`)
+  expect(err).toMatch(/uses what is readable of restore point 20\S+Z, and may lack later records/)
 })

@@ -19,7 +19,14 @@ import { type BackupFolder, temporaryName, writing } from '../files/layout.ts'
 import type { DataFile } from '../files/manifest.ts'
 import { namesIn } from '../files/reader.ts'
 import { encodeHeader, type PointCut, type PointLog } from '../journal/header.ts'
-import { hourOf, hourPath, journalPath, objectName, objectPath } from '../journal/names.ts'
+import {
+  hourOf,
+  hourPath,
+  journalPath,
+  objectName,
+  objectPath,
+  temporarySuffix,
+} from '../journal/names.ts'
 import type { LogSink } from '../online/log-copy.ts'
 
 /** Where a chain goes on. */
@@ -43,7 +50,6 @@ export interface JournalWriterOptions extends BackupFolder {
 /** An object is not kept in memory, so it can be large enough that a busy cluster needs only one for each round. */
 const defaultObjectBytesMax = 256 * 1024 * 1024
 const gatheredBytes = 256 * 1024
-const temporarySuffix = '.tmp'
 
 /** A `LogRange` that is still growing. */
 interface OpenRange {

@@ -18,26 +18,32 @@ export interface DatedBackup {
   readonly isBase: boolean
 }
 
-/**
- * Returns the backups that remain. `backups` and the result are in the order of their ids. The newest consistent backup
- * always remains, so that salvaged ones never displace the last backup that is known to be whole.
- */
-export function keptOf<Each extends DatedBackup>(backups: readonly Each[], keep: Keep): Each[] {
-  const newestBase = backups.findLast(({ isBase }) => isBase)
-  const first = typeof keep === 'number' ? backups.length - keep : firstNeeded(backups, keep)
-  return backups.filter((backup, position) => position >= first || backup === newestBase)
+/** The times within which every backup and restore point stays. */
+export interface KeptPeriod {
+  readonly sinceMs: number
+  /** The present, by the clock that is ahead. Anything with a later time was misdated. */
+  readonly untilMs: number
 }
 
-/** Returns the position of the backup that the start of the period needs, which is the last consistent one before it. */
-function firstNeeded(backups: readonly DatedBackup[], keep: Exclude<Keep, number>): number {
-  // The newest backup was just taken, so its time is the cluster's present.
+/** Returns the period that both clocks allow. The newest backup was just taken, so its time is the cluster's present. */
+export function periodOf(backups: readonly DatedBackup[], keep: Exclude<Keep, number>): KeptPeriod {
   const clocks = [backups.at(-1)?.timeMs ?? 0, keep.nowMs()]
-  const sinceMs = Math.min(...clocks) - keep.durationMs
+  return { sinceMs: Math.min(...clocks) - keep.durationMs, untilMs: Math.max(...clocks) }
+}
+
+/**
+ * Returns the position of the backup that the start of the period needs, which is the last consistent one before it.
+ * `backups` must be in the order of their ids.
+ */
+export function firstNeeded(
+  backups: readonly DatedBackup[],
+  { sinceMs, untilMs }: KeptPeriod,
+): number {
   let first = 0
   let reachedMs = 0
   for (const [position, { timeMs, isBase }] of backups.entries()) {
     // A backup that is dated in the future or before an earlier one says nothing about where the period starts.
-    if (timeMs > Math.max(...clocks) || timeMs < reachedMs) continue
+    if (timeMs > untilMs || timeMs < reachedMs) continue
     if (timeMs > sinceMs) break
     if (isBase) first = position
     reachedMs = timeMs

@@ -28,6 +28,11 @@ export class HashedFile {
     return this.#hash.copy().digest('hex')
   }
 
+  /** Returns the SHA-256 that the file would have after these bytes were added. */
+  sha256With(bytes: Uint8Array): string {
+    return this.#hash.copy().update(bytes).digest('hex')
+  }
+
   write(pieces: Iterable<Uint8Array>): void {
     const gathered = this.#gathered
     let filled = 0

@@ -57,6 +57,11 @@ export interface BackupContents {
   readonly shards: readonly BackupShard[]
   /** The report of a salvaged backup, as JSON. */
   readonly report?: unknown
+  /**
+   * In a salvaged backup, the name of the newest restore point that the journal had. The backup includes what could be
+   * read of that point, and so replaces it as the default of a restore, even if the point is damaged.
+   */
+  readonly replacedPoint?: string | undefined
 }
 
 export interface BackupManifest extends BackupContents {
@@ -90,6 +95,7 @@ const manifestSchema = s.inline({
   shards: s.list(shardSchema),
   plan: s.verbatim(s.inline({ clusterId: s.text, nodes: s.anything })),
   report: s.optional(s.anything),
+  replacedPoint: s.optional(s.text),
 })
 
 export function shardName({ shard, topic }: Pick<BackupShard, 'shard' | 'topic'>): string {
@@ -119,7 +125,7 @@ export function isAhead(one: LogEnd, other: LogEnd): boolean {
 }
 
 export function encodeManifest(manifest: BackupManifest): Uint8Array {
-  const { id, clusterId, level, timeMs, kind, plan, report, shards } = manifest
+  const { id, clusterId, level, timeMs, kind, plan, report, replacedPoint, shards } = manifest
   return encodeCheckedText({
     magic,
     formatVersion: backupFormatVersion,
@@ -130,6 +136,7 @@ export function encodeManifest(manifest: BackupManifest): Uint8Array {
     kind,
     plan: publicPlanOf(plan),
     report,
+    replacedPoint,
     shards: shards.map(({ shard, topic, start, state, files, end }) => ({
       topicId: shard.topicId,
       partition: shard.partition,

@@ -1,8 +1,9 @@
 // Removes old backups. The manifests go first, and the data files only once that removal is durable, so every manifest
-// that survives a crash still has its files. In a bucket, it also spares what concurrent runs may use.
+// that survives a crash still has its files and its part of the journal. In a bucket, it also spares what concurrent
+// runs may use.
 import { bucketOf } from './bucket-access.ts'
 import { orDamage } from './catalog.ts'
-import { type DatedBackup, type Keep, keptOf } from './expiry.ts'
+import { type DatedBackup, firstNeeded, type Keep, type KeptPeriod, periodOf } from './expiry.ts'
 import {
   type BackupFolder,
   checkOwner,
@@ -24,6 +25,8 @@ export interface Pruned {
   /** The ids of the removed backups, oldest first. */
   readonly removedBackups: readonly string[]
   readonly removedFiles: number
+  readonly removedJournalObjects: number
+  /** The size of the removed data files and journal objects. */
   readonly removedBytes: number
   /** The damaged manifests. If there is one, nothing was removed, because its list of files is unknown. */
   readonly blockedBy: readonly DamagedFileError[]
@@ -37,35 +40,53 @@ export interface PruneTarget extends BackupFolder {
   unlist(ids: ReadonlySet<string>): void
 }
 
-/** Removes the backups that have expired, and then the files that no backup lists. */
-export function prune(target: PruneTarget, keep: Keep): Pruned {
+export interface RemovedJournal {
+  readonly objects: number
+  readonly bytes: number
+}
+
+/** What pruning needs from the journal. journal/pruning.ts implements it, because it builds on this folder. */
+export interface JournalPruner {
+  /** Returns a function that says whether the period's first point can build on a backup, if there is such a point. */
+  baseTestOf(period: KeptPeriod): ((backup: BackupManifest) => boolean) | undefined
+  /** Receives each consistent backup that remains, in the order of their ids. */
+  addBase(backup: BackupManifest): void
+  /** Passes the files that those backups do not need to `remove`. */
+  removeUnneeded(remove: (path: string) => void): RemovedJournal
+}
+
+const nothing = { removedBackups: [], removedFiles: 0, removedJournalObjects: 0, removedBytes: 0 }
+
+/** Removes the backups that have expired, and then the files and journal objects that no backup needs. */
+export function prune(target: PruneTarget, keep: Keep, journal: JournalPruner): Pruned {
   const { disk, folder } = target
   const listed = listBucket(target)
-  const choice = choose(target, listed, keep)
+  const choice = choose(target, listed, keep, journal)
   if ('damaged' in choice) {
     // A manifest that is gone was removed by a concurrent run, which also does the rest of the pruning.
     const present = new Set(presentIds(target).map((id) => manifestPath(target, id)))
     const blockedBy = choice.damaged.filter(({ path }) => present.has(path))
-    return { removedBackups: [], removedFiles: 0, removedBytes: 0, blockedBy }
+    return { ...nothing, blockedBy }
   }
   const { removed } = choice
   if (removed.length > 0) target.unlist(new Set(removed))
-  for (const id of removed) {
+  const remove = (path: string): void => {
     target.checkLock()
-    disk.removeSync(manifestPath(target, id))
+    disk.removeSync(path)
   }
+  for (const id of removed) remove(manifestPath(target, id))
   // This sync is needed even if nothing was removed, because a killed run may have left its removals unsynced.
   disk.syncFolderSync(`${folder}/${manifestsName}`)
-  const result = { removedBackups: removed, removedFiles: 0, removedBytes: 0, blockedBy: [] }
+  const result = { ...nothing, removedBackups: removed, blockedBy: [] }
   for (const { name, sizeBytes } of unneededFiles(target, listed, choice)) {
-    target.checkLock()
-    disk.removeSync(dataPath(target, name))
+    remove(dataPath(target, name))
     result.removedFiles += 1
     result.removedBytes += sizeBytes
   }
+  const { objects, bytes } = journal.removeUnneeded(remove)
   // A bucket deletes in the background.
   if (listed !== undefined) disk.syncFolderSync(`${folder}/${dataName}`)
-  return result
+  return { ...result, removedJournalObjects: objects, removedBytes: result.removedBytes + bytes }
 }
 
 interface Choice {
@@ -81,6 +102,7 @@ function choose(
   target: PruneTarget,
   listed: BucketContents | undefined,
   keep: Keep,
+  journal: JournalPruner,
 ): Choice | { readonly damaged: readonly DamagedFileError[] } {
   const ids = listed?.manifests.objects.map(({ name }) => name) ?? presentIds(target)
   const backups: DatedBackup[] = []
@@ -91,15 +113,41 @@ function choose(
   if (damaged.length > 0) return { damaged }
   const baseIds = new Set(backups.filter((each) => each.isBase).map(({ id }) => id))
   const spared = listed && sparedIn(listed.manifests, baseIds)
-  const unexpired = new Set(keptOf(backups, keep).map(({ id }) => id))
+  const first =
+    typeof keep === 'number'
+      ? Math.max(0, ids.length - keep)
+      : firstForPeriod(target, backups, periodOf(backups, keep), journal)
+  // The newest consistent backup never expires, so that salvaged ones cannot displace the last one that is whole.
+  const unexpired = new Set([...ids.slice(first), [...baseIds].at(-1)])
   const isKept = (id: string): boolean =>
     unexpired.has(id) || (spared !== undefined && sequenceOf(id) >= spared.sequence)
   const needed = new Set<string>()
-  const lost = forEachManifest(target, ids.filter(isKept), ({ shards }) => {
-    for (const { sha256 } of shards.flatMap(filesOf)) needed.add(sha256)
+  const lost = forEachManifest(target, ids.filter(isKept), (manifest) => {
+    for (const { sha256 } of manifest.shards.flatMap(filesOf)) needed.add(sha256)
+    if (baseIds.has(manifest.id)) journal.addBase(manifest)
   })
   if (lost.length > 0) return { damaged: lost }
   return { removed: ids.filter((id) => !isKept(id)), needed, sparedSinceMs: spared?.sinceMs ?? 0 }
+}
+
+/**
+ * Returns the position of the oldest backup that a period needs. If a clock was wrong, a backup that is dated before the
+ * period can lie after the period's first restore point, which then needs an older one.
+ */
+function firstForPeriod(
+  from: BackupFolder,
+  backups: readonly DatedBackup[],
+  period: KeptPeriod,
+  journal: JournalPruner,
+): number {
+  const first = firstNeeded(backups, period)
+  const canBeBase = first === 0 ? undefined : journal.baseTestOf(period)
+  if (canBeBase === undefined) return first
+  const position = backups.slice(0, first + 1).findLastIndex(({ id, isBase }) => {
+    const backup = isBase && orDamage(() => readBackup(from, id))
+    return backup && (backup instanceof DamagedFileError || canBeBase(backup.manifest))
+  })
+  return position < 0 ? first : position
 }
 
 /** Visits the manifests that can be read, and returns the errors of the others. */
@@ -143,7 +191,7 @@ function* unneededFiles(
   }
 }
 
-function sizeOfFile({ disk }: BackupFolder, path: string): number {
+export function sizeOfFile({ disk }: BackupFolder, path: string): number {
   const file = disk.openSync(path, 'read')
   try {
     return file.sizeSync()

@@ -33,12 +33,12 @@ import {
   filesOf,
 } from './manifest.ts'
 import { NewFile } from './new-file.ts'
-import { type Keep, type Pruned, prune } from './prune.ts'
+import { type JournalPruner, type Keep, type Pruned, prune } from './prune.ts'
 import { type Backup, backupIds, namesIn, presentIds, readBackup } from './reader.ts'
 import { type ShardTarget, ShardWriter } from './shard-writer.ts'
 import { type BucketContents, listBucket, overtakerOf } from './shared-bucket.ts'
 import { StoredFiles } from './stored-files.ts'
-import type { Trailer } from './trailer.ts'
+import { encodeTrailer, type Trailer, trailerBytes } from './trailer.ts'
 
 export interface BackupWriterOptions extends BackupFolder {
   readonly clusterId: string
@@ -78,6 +78,7 @@ export class BackupWriter implements BackupFolder {
   readonly #usable = new Map<string, boolean>()
   /** The damaged data files, by their SHA-256. */
   readonly #damage = new Map<string, FoundDamage>()
+  readonly #damagedSizes = new Set<number>()
   readonly #inventory: Inventory
   /** The unfinished files, oldest first, each with the function that completes it. */
   readonly #open = new Map<NewFile, () => void>()
@@ -148,13 +149,16 @@ export class BackupWriter implements BackupFolder {
   }
 
   /** Returns the writer of one log. It is the same object for every call with this shard. */
-  shard({ topicId, partition }: ShardId): ShardWriter {
-    const shard = { topicId, partition }
-    const key = shardKey(shard)
-    const writer =
-      this.#shards.get(key) ?? new ShardWriter(shard, this.#target, this.#storedOf(shard))
-    this.#shards.set(key, writer)
+  shard(shard: ShardId): ShardWriter {
+    const writer = this.#shards.get(shardKey(shard)) ?? this.newShard(shard)
+    this.#shards.set(shardKey(shard), writer)
     return writer
+  }
+
+  /** Returns a further writer of a log. All writers of the log can reuse the files that it completes. */
+  newShard({ topicId, partition }: ShardId): ShardWriter {
+    const shard = { topicId, partition }
+    return new ShardWriter(shard, this.#target, this.#storedOf(shard))
   }
 
   /** Writes the manifest, which completes the backup. Its shards must come from `ShardWriter.finish`. */
@@ -183,7 +187,7 @@ export class BackupWriter implements BackupFolder {
   }
 
   /** Removes the backups that have expired, and then the files that no backup needs. Call it after `publish`. */
-  prune(keep: Keep): Pruned {
+  prune(keep: Keep, journal: JournalPruner): Pruned {
     const amount = typeof keep === 'number' ? keep : keep.durationMs
     if (!Number.isSafeInteger(amount) || amount < 1) throw new Error(`cannot keep ${amount}`)
     const { disk, folder } = this
@@ -192,7 +196,7 @@ export class BackupWriter implements BackupFolder {
       this.#writeCatalog(() => presentIds(this).filter((id) => !ids.has(id)))
     const { clusterId } = this.#options
     this.#usable.clear()
-    return this.#change(() => prune({ disk, folder, clusterId, checkLock, unlist }, keep))
+    return this.#change(() => prune({ disk, folder, clusterId, checkLock, unlist }, keep, journal))
   }
 
   /**
@@ -271,13 +275,25 @@ export class BackupWriter implements BackupFolder {
   }
 
   #seal(file: NewFile, trailer: Trailer): DataFile {
-    const sealed = file.seal({ ...trailer, sequence: this.#sequence })
+    const sealed = file.seal({ ...trailer, sequence: this.#sequenceFor(file, trailer) })
     this.#open.delete(file)
     this.#usable.set(sealed.sha256, true)
     const damage = this.#damage.get(sealed.sha256)
     if (damage !== undefined) this.#damage.set(sealed.sha256, { ...damage, isRepaired: true })
     this.#sealedBytes += sealed.sizeBytes
     return sealed
+  }
+
+  /** Returns the number for a file's trailer. If the file replaces a lost one, it gets that one's number and name. */
+  #sequenceFor(file: NewFile, trailer: Trailer): number | undefined {
+    const own = this.#sequence
+    if (own === undefined || !this.#damagedSizes.has(file.sizeBytes + trailerBytes)) return own
+    // A file without a number was copied into the bucket from a directory.
+    for (const sequence of [undefined, ...Array.from({ length: own }, (_, each) => each)]) {
+      if (this.#damage.has(file.sha256With(encodeTrailer({ ...trailer, sequence }))))
+        return sequence
+    }
+    return own
   }
 
   #checkPresent(file: DataFile): void {
@@ -331,7 +347,10 @@ export class BackupWriter implements BackupFolder {
     const error = listedData
       ? listedData.damageOf(file)
       : (orDamage(() => checkContent(this, file)) ?? undefined)
-    if (error !== undefined) this.#damage.set(file.sha256, { error, isRepaired: false })
+    if (error !== undefined) {
+      this.#damage.set(file.sha256, { error, isRepaired: false })
+      this.#damagedSizes.add(file.sizeBytes)
+    }
     this.#usable.set(file.sha256, error === undefined)
     return error === undefined
   }

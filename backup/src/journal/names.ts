@@ -5,6 +5,8 @@ import { namesIn } from '../files/reader.ts'
 
 /** The suffix of an object that is not a restore point, but holds entries that a later point needs. */
 const partSuffix = '.part'
+/** The suffix of an unfinished object in a directory. Its name begins with the id of its run. */
+export const temporarySuffix = '.tmp'
 const namePattern = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)(\d{3})Z-[0-9a-f]{8}(?:\.part)?$/
 const hourPattern = /^\d{8}T\d\d$/
 
@@ -26,6 +28,10 @@ export function isPointName(name: string): boolean {
 export function timeOfName(name: string): number {
   if (!namePattern.test(name)) return Number.NaN
   return Date.parse(name.replace(namePattern, '$1-$2-$3T$4:$5:$6.$7Z'))
+}
+
+export function runIdOf(name: string): string {
+  return name.slice(name.indexOf('-') + 1).replace(partSuffix, '')
 }
 
 export function hourOf(name: string): string {

@@ -50,6 +50,7 @@ export function choosePoint(from: BackupFolder, choice: PointChoice = {}): Resto
     if (backup === undefined) throw nothingAt(from, atMs ?? 0)
     return { base: backup }
   }
+  if (backup && name <= (backup.manifest.replacedPoint ?? '')) return { base: backup }
   const journal = orDamage(() => readPoint(from, name))
   if (journal instanceof DamagedFileError) {
     // The damage does not matter if a backup was taken after that object.

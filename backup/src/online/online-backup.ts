@@ -14,9 +14,17 @@ import { type BackupShard, type DataFile, filesOf, shardName } from '../files/ma
 import type { Keep, Pruned } from '../files/prune.ts'
 import type { Backup } from '../files/reader.ts'
 import { BackupWriter, type BackupWriterOptions, type FoundDamage } from '../files/writer.ts'
+import { lastPointName } from '../journal/names.ts'
+import { JournalPruning } from '../journal/pruning.ts'
 import { buildReport } from '../replay/build-report.ts'
 import { lacksHeldRecords, replayMetadata } from '../replay/replay.ts'
 import type { LogOrigin } from '../replay/report.ts'
+import { earlierLogs } from '../salvage/earlier-logs.ts'
+import {
+  type JournalLogsOptions,
+  type JournalUse,
+  storeJournalLogs,
+} from '../salvage/journal-logs.ts'
 import { type BackupCut, type CutLog, type CutOptions, takeCut } from './cut.ts'
 import { committedIn, type ListedLog, type Listing, listedBytes, listLogs } from './listing.ts'
 import { retentionTriesMax } from './log-copy.ts'
@@ -27,6 +35,7 @@ import { Sources } from './sources.ts'
 export interface OnlineBackupOptions
   extends Omit<BackupWriterOptions, 'clusterId'>,
     CutOptions,
+    JournalLogsOptions,
     BackupRunOptions {
   /** The rate at which each node is read. It may be Infinity. */
   readonly bytesPerSecond: number
@@ -48,6 +57,8 @@ export interface BackupResult {
   readonly reusedBytes: number
   /** The logs of a partial backup that do not reach the cut, each with the reason. */
   readonly shortLogs: readonly { readonly shard: BackupShard; readonly reason: string }[]
+  /** What the short logs have got from the journal. It is undefined if there are none. */
+  readonly journal: JournalUse | undefined
   readonly pruned: Pruned | undefined
   readonly damage: readonly FoundDamage[]
 }
@@ -118,6 +129,9 @@ class OnlineBackup {
   readonly #names: Map<number, string>
   /** The hashes of the stored files that have been reused. */
   readonly #reused = new Set<string>()
+  /** For a partial backup, the newest restore point that was stored before any of its cuts. */
+  readonly #replacedPoint: string | undefined
+  #journal: JournalUse | undefined
   #reusedBytes = 0
   #totalBytes: number
 
@@ -131,6 +145,7 @@ class OnlineBackup {
     this.#run = run
     this.#sources = new Sources(run, listing, options.bytesPerSecond)
     this.#writer = writer
+    this.#replacedPoint = options.partial ? lastPointName(writer) : undefined
     this.#names = new Map(listing.topics)
     this.#totalBytes = listedBytes(listing)
   }
@@ -254,6 +269,13 @@ class OnlineBackup {
     const { disk, folder } = this.#writer
     const shards = [this.#copyOf(metadataShard).writer.finish()]
     const { topics } = replayMetadata({ disk, folder, manifest: { plan, shards } }).state
+    // The files that this stores are among those from which `keepBestPrefix` chooses.
+    const keys = new Set(partitions.map(shardKey))
+    const earlier = earlierLogs(this.#writer)
+    const { point, problems } = storeJournalLogs(this.#writer, earlier, this.#options, (key) =>
+      keys.has(key),
+    )
+    this.#journal = { point, problems }
     for (const partition of partitions) {
       const topic = required(topics.get(partition.topicId), 'the cut has only existing topics')
       this.#copyOf(partition).keepBestPrefix(
@@ -277,7 +299,16 @@ class OnlineBackup {
     const { disk, folder } = this.#writer
     const source = { disk, folder, manifest: { plan, shards } }
     const report = kind === 'salvaged' ? buildReport(source, originOf) : undefined
-    const backup = this.#writer.publish({ timeMs, level, plan, kind, shards, report })
+    const replacedPoint = kind === 'salvaged' ? this.#replacedPoint : undefined
+    const backup = this.#writer.publish({
+      timeMs,
+      level,
+      plan,
+      kind,
+      shards,
+      report,
+      replacedPoint,
+    })
     const reused = shards.flatMap(filesOf).filter(({ sha256 }) => this.#reused.has(sha256))
     return {
       backup,
@@ -287,7 +318,9 @@ class OnlineBackup {
         const reason = short.get(shardKey(shard.shard))
         return reason === undefined ? [] : [{ shard, reason }]
       }),
-      pruned: keep === undefined ? undefined : this.#writer.prune(keep),
+      journal: this.#journal,
+      pruned:
+        keep === undefined ? undefined : this.#writer.prune(keep, new JournalPruning(this.#writer)),
       damage: this.#writer.damage,
     }
   }

@@ -1,6 +1,6 @@
 // Makes a backup from the data directory of a stopped node, for a cluster that has lost a majority of its disks. Each
-// log is the more up-to-date of the node's replica and the latest backup, so a run on each survivor merges them all.
-// The logs may end at different moments. The backup is therefore labelled salvaged, and carries a report.
+// log is the more up-to-date of the node's replica and the latest restore point, so a run on each survivor merges them
+// all. The logs may end at different moments. The backup is therefore labelled salvaged, and carries a report.
 
 import type { MetadataMachine, TopicMetadata } from '@quorate/node/metadata/machine'
 import { createdIndexOf } from '@quorate/node/metadata/state'
@@ -20,6 +20,8 @@ import { type BackupManifest, shardName } from '../files/manifest.ts'
 import type { Keep, Pruned } from '../files/prune.ts'
 import { type Backup, backupIds, openBackup } from '../files/reader.ts'
 import { BackupWriter, type BackupWriterOptions, type FoundDamage } from '../files/writer.ts'
+import { lastPointName } from '../journal/names.ts'
+import { JournalPruning } from '../journal/pruning.ts'
 import { buildReport } from '../replay/build-report.ts'
 import { lacksHeldRecords, type ReplaySource, replayMetadata } from '../replay/replay.ts'
 import {
@@ -31,10 +33,11 @@ import {
 import { bestLog, type FoundLog } from './best-log.ts'
 import { earlierLogs } from './earlier-logs.ts'
 import { historyOf, isMerged, withHistory } from './histories.ts'
+import { type JournalLogsOptions, type JournalUse, storeJournalLogs } from './journal-logs.ts'
 import { type DataFolder, openSurvivor, type SurvivingReplica, type Survivor } from './survivor.ts'
 import { UncopiedReplicas } from './uncopied.ts'
 
-export interface SalvageOptions extends Omit<BackupWriterOptions, 'clusterId'> {
+export interface SalvageOptions extends Omit<BackupWriterOptions, 'clusterId'>, JournalLogsOptions {
   /** The data directory of the survivor. The caller must hold its lock. */
   readonly data: DataFolder
   /** If true, a missing or damaged log is no error, and the backup gets what can be read of it. */
@@ -49,6 +52,7 @@ export interface SalvageResult {
   readonly report: SalvageReport
   readonly pruned: Pruned | undefined
   readonly damage: readonly FoundDamage[]
+  readonly journal: JournalUse
   readonly node: string
   /** Why the run has saved nothing from the node, if that is so. */
   readonly nothingCopied: NothingCopied | undefined
@@ -100,6 +104,8 @@ class Salvage {
   readonly #writer: BackupWriter
   readonly #latest: BackupManifest | undefined
   readonly #earlier: ReadonlyMap<ShardKey, FoundLog>
+  readonly #replacedPoint: string | undefined
+  readonly #journal: JournalUse
   /** The nodes that have been read. This node is the last, unless it belongs to another history. */
   readonly #nodes: readonly string[]
   readonly #uncopied: UncopiedReplicas
@@ -113,7 +119,11 @@ class Salvage {
     this.#node = survivor.identity.nodeId
     this.#writer = writer
     this.#latest = backupIds(writer).length === 0 ? undefined : openBackup(writer).manifest
-    this.#earlier = earlierLogs(writer)
+    this.#replacedPoint = lastPointName(writer)
+    const earlier = earlierLogs(writer)
+    const { logs, ...journal } = storeJournalLogs(writer, earlier, options)
+    this.#earlier = new Map([...earlier, ...logs])
+    this.#journal = journal
     const {
       nodes = [],
       uncopied = [],
@@ -162,10 +172,21 @@ class Salvage {
     const { formatVersion } = this.#survivor.identity
     const level = Math.max(formatVersion, metadata.state.level, this.#latest?.level ?? 0)
     const timeMs = shards.reduce((latestMs, { end }) => Math.max(latestMs, end.appendTimeMs), 0)
-    const backup = this.#writer.publish({ kind: 'salvaged', level, timeMs, plan, shards, report })
-    const pruned = keep === undefined ? undefined : this.#writer.prune(keep)
+    const contents = { level, timeMs, plan, shards, report, replacedPoint: this.#replacedPoint }
+    const backup = this.#writer.publish({ kind: 'salvaged', ...contents })
+    const pruned =
+      keep === undefined ? undefined : this.#writer.prune(keep, new JournalPruning(this.#writer))
     const nothingCopied = this.#nothingCopied(report)
-    return { backup, report, pruned, damage: this.#writer.damage, node: this.#node, nothingCopied }
+    const { damage } = this.#writer
+    return {
+      backup,
+      report,
+      pruned,
+      damage,
+      journal: this.#journal,
+      node: this.#node,
+      nothingCopied,
+    }
   }
 
   #nothingCopied({ metadata, partitions }: SalvageReport): NothingCopied | undefined {

@@ -1,12 +1,14 @@
 // `quorate backup create` adds a backup to a directory. This file reads the flags, holds the directory's lock and prints
 // the result. backup/online copies a running cluster and salvage.ts a stopped node. Each is loaded only when it is used.
 
+import type { BackupFolder } from '@quorate/backup/files/layout'
 import type { BackupLock } from '@quorate/backup/files/lock.io'
 import { type BackupManifest, shardName } from '@quorate/backup/files/manifest'
 import type { Pruned } from '@quorate/backup/files/prune'
 import type { FoundDamage } from '@quorate/backup/files/writer'
 import type { BackupResult, OnlineBackupOptions } from '@quorate/backup/online/online-backup'
 import { reportIn } from '@quorate/backup/replay/report'
+import type { JournalUse } from '@quorate/backup/salvage/journal-logs'
 import type { SalvageResult } from '@quorate/backup/salvage/salvage'
 import { limits } from '@quorate/node/limits/limits'
 import { counted, durationText, roughSizeText } from '@quorate/node/text/units'
@@ -22,9 +24,10 @@ import { becomeChild, childFlag, tellParent } from './child.ts'
 import { type BackupTarget, withBackupTarget } from './folder.ts'
 import { keepOf } from './keep.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
+import { withScratch } from './point.ts'
 import { progressBar } from './progress.ts'
 import { bytesPerSecondOf } from './rate.ts'
-import { historyLines, reportLines } from './report-text.ts'
+import { historyLines, pointText, reportLines } from './report-text.ts'
 import { timerHost, waitingNotes } from './waiting.ts'
 
 interface CreateOptions extends ClientOptions {
@@ -38,7 +41,7 @@ interface CreateOptions extends ClientOptions {
 
 type Settings = Pick<
   OnlineBackupOptions,
-  'keep' | 'partial' | 'bytesPerSecond' | 'pauseMs' | 'hasJournal'
+  'keep' | 'scratch' | 'partial' | 'bytesPerSecond' | 'pauseMs' | 'hasJournal'
 >
 
 const everyMsMin = 1000
@@ -142,6 +145,7 @@ function printCreated(result: BackupResult, output: OutputFormat): void {
   const json = { ...summary, readBytes, reusedBytes, incomplete, removed, report }
   printResult(output, json, lines.map(printable).join('\n'))
   warnOfDamage(damage, pruned)
+  warnOfJournal(result.journal)
   failIfNotPruned(pruned)
 }
 
@@ -196,6 +200,7 @@ async function runSalvage(
   if (options.output !== 'table')
     for (const line of historyLines(report)) process.stderr.write(`${line}\n`)
   warnOfDamage(damage, pruned)
+  warnOfJournal(result.journal)
   failIfNothingCopied(result)
   failIfNotPruned(pruned)
 }
@@ -229,6 +234,20 @@ function warnOfDamage(damage: readonly FoundDamage[], pruned: Pruned | undefined
     )
 }
 
+/** The salvaged backup is the best that can be had now, so a damaged journal does not fail the command. */
+function warnOfJournal(journal: JournalUse | undefined): void {
+  if (journal === undefined || journal.problems.length === 0) return
+  const { point, problems } = journal
+  for (const problem of problems.slice(0, damageLinesMax))
+    process.stderr.write(`warning: the journal cannot be read completely: ${printable(problem)}\n`)
+  const used =
+    point === undefined ? 'nothing from the journal' : `what is readable of ${pointText(point)}`
+  process.stderr.write(
+    `the backup uses ${used}, and may lack later records\n` +
+      'next: if another copy of the directory has that file, copy it back and run the command again\n',
+  )
+}
+
 function createdLine({ id, kind, partitions, sizeBytes }: Required<BackupSummary>): string {
   return `created ${id}: ${kind}, ${counted(partitions, 'partition')}, ${roughSizeText(sizeBytes)}`
 }
@@ -245,7 +264,9 @@ function backUpOnline(
     async ({ admin }) => {
       const lock = await to.lock()
       try {
-        const result = await copyCluster(to, settings, admin, lock, signal)
+        const copy = (scratch?: BackupFolder): Promise<BackupResult> =>
+          copyCluster(to, { ...settings, scratch }, admin, lock, signal)
+        const result = await (settings.partial ? withScratch(to, copy) : copy())
         // The journal reports for its full backups, because their success alone must not silence the alert.
         if (!settings.hasJournal) await reportDone(admin, result.backup.manifest, signal)
         return result
@@ -295,6 +316,7 @@ async function copyCluster(
       bar.show('copying', doneBytes, totalBytes)
     },
     checking: (doneBytes, totalBytes) => bar.show('checking', doneBytes, totalBytes),
+    unpacking: (doneBytes, totalBytes) => bar.show('unpacking', doneBytes, totalBytes),
     waiting: notes.waiting,
   }
   return new Promise<BackupResult>((resolve, reject) => {
@@ -310,9 +332,14 @@ async function copyCluster(
 }
 
 function prunedLines(pruned: Pruned | undefined): string[] {
-  if (pruned === undefined || pruned.removedBackups.length === 0) return []
-  const backups = counted(pruned.removedBackups.length, 'older backup')
-  return [`removed ${backups}, which freed ${roughSizeText(pruned.removedBytes)}`]
+  if (pruned === undefined) return []
+  const { removedBackups, removedJournalObjects } = pruned
+  const removed = [
+    ...(removedBackups.length > 0 ? [counted(removedBackups.length, 'older backup')] : []),
+    ...(removedJournalObjects > 0 ? [counted(removedJournalObjects, 'journal object')] : []),
+  ]
+  if (removed.length === 0) return []
+  return [`removed ${removed.join(' and ')}, which freed ${roughSizeText(pruned.removedBytes)}`]
 }
 
 /** Fails the command if a damaged manifest has blocked `--keep`, so that a scheduled job alerts before the disk is full. */

@@ -21,13 +21,13 @@ export function pointChoiceOf({ backupId, at }: PointFlags): PointChoice {
 /** Calls `use` with a scratch directory for the journal of `from`. Without a journal, nothing is created. */
 export async function withScratch<Result>(
   from: BackupFolder,
-  use: (scratch: BackupFolder | undefined) => Result,
+  use: (scratch: BackupFolder | undefined) => Result | Promise<Result>,
 ): Promise<Result> {
   if (journalHours(from).length === 0) return use(undefined)
   const { createTemporaryFolder } = await import('@quorate/backup/files/temporary-folder.io')
   const temporary = await createTemporaryFolder()
   try {
-    return use({ disk: createNodeDisk(), folder: `${temporary.path}/unpacked` })
+    return await use({ disk: createNodeDisk(), folder: `${temporary.path}/unpacked` })
   } catch (error) {
     if (!(error instanceof QuorateError) || error.code !== 'QUORATE_BACKUP_DISK_FULL') throw error
     throw new GuidedError(error, {

@@ -1,4 +1,5 @@
 // Turns the report of a salvaged backup into text for people. Each list is cut short, and `-o json` has all of it.
+import { isObjectName, timeOfName } from '@quorate/backup/journal/names'
 import type {
   ReportedLog,
   ReportedPartition,
@@ -60,7 +61,12 @@ function lastTimeOf({ lastTimeMs }: ReportedLog): string {
 
 function sourceOf({ node, backupId }: ReportedLog): string {
   if (node !== undefined) return `node ${node}`
-  return backupId === undefined ? 'the running cluster' : `backup ${backupId}`
+  if (backupId === undefined) return 'the running cluster'
+  return isObjectName(backupId) ? pointText(backupId) : `backup ${backupId}`
+}
+
+export function pointText(name: string): string {
+  return `restore point ${new Date(timeOfName(name)).toISOString()}`
 }
 
 function damageLines({ metadata, partitions }: SalvageReport): string[] {

@@ -14,6 +14,7 @@ import { lockDataFolder } from '@quorate/node/storage/folder/lock.io'
 import { QuorateError } from '@quorate/protocol'
 import { GuidedError } from '../common/errors.ts'
 import type { BackupTarget } from './folder.ts'
+import { withScratch } from './point.ts'
 import { progressBar } from './progress.ts'
 
 type Settings = Pick<SalvageOptions, 'keep' | 'partial'>
@@ -35,7 +36,10 @@ export async function backUpStoppedNode(
     const lock = await to.lock()
     locks.push(lock)
     const progress = (done: number, total: number): void => bar.show('copying', done, total)
-    return salvageNode({ ...settings, disk: to.disk, folder: to.folder, data, lock, progress })
+    const unpacking = (done: number, total: number): void => bar.show('unpacking', done, total)
+    const { disk, folder } = to
+    const options = { ...settings, disk, folder, data, lock, progress, unpacking }
+    return await withScratch(to, (scratch) => salvageNode({ ...options, scratch }))
   } catch (error) {
     throw guided(quorateErrorOf(error))
   } finally {

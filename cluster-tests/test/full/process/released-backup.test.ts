@@ -1,13 +1,14 @@
 // A release backs up its running cluster. After the upgrade, this checkout adds to the same backup directory, verifies
 // it, and restores the release's backup.
 
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import * as library from '@quorate/client'
 import { latestLevel } from '@quorate/node/limits/level'
-import { decodeCheckedText, encodeCheckedText } from '@quorate/node/storage/folder/checked-text'
 import { quorateScript, runCommand, waitUntil } from 'quorate/laboratory'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { ReleasedClient } from '../../../src/released/released-client.ts'
 import { releasedScript } from '../../../src/released/released-program.ts'
 import { levelOf, releases } from '../../../src/released/releases.ts'
@@ -97,8 +98,17 @@ test.for(releases.filter(({ level }) => level >= levelOf.backups))(
     await run(quorateScript, ...create)
     await run(released, 'backup', 'verify', folder)
 
-    const fields = decodeCheckedText(readFileSync(join(folder, 'catalog'))) as object
-    writeFileSync(join(folder, 'catalog'), encodeCheckedText({ ...fields, formatVersion: 2 }))
+    const journal = spawn(process.execPath, [quorateScript, ...create, '--every', '1s'])
+    onTestFinished(() => void journal.kill('SIGKILL'))
+    const closed = once(journal, 'close')
+    let printed = ''
+    journal.stderr.on('data', (text) => {
+      printed += text
+    })
+    const hasPoint = (): boolean => printed.includes('the newest restore point is')
+    await waitUntil('the journal has a point', hasPoint, { timeoutMs: 30_000 })
+    journal.kill('SIGTERM')
+    await closed
     const catalog = readFileSync(join(folder, 'catalog'))
     const plan = ['--new-plan', join(cluster.folder, 'restored.json'), '--nodes', address]
     const restore = ['server', 'format', '--backup', folder, ...plan]
