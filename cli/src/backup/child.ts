@@ -1,12 +1,12 @@
 // The child's side of `backup create --every`. continuous.ts starts the child for each full backup.
 import type { BackupResult } from '@quorate/backup/online/online-backup'
 
-/** The hidden flag that marks the child. It has no effect without a parent. */
-export const childFlag = '--as-child'
+/** The process title that marks the child. An open channel alone would not, because process managers open one too. */
+export const childTitle = 'quorate full backup'
 
-/** Returns true if the process has a parent to report to, and makes it stop if that parent is killed. */
+/** Returns true in the child, and makes it stop if its parent is killed. */
 export function becomeChild(): boolean {
-  if (process.send === undefined) return false
+  if (process.title !== childTitle || process.send === undefined) return false
   const stop = (): void => void process.kill(process.pid, 'SIGTERM')
   if (process.connected) process.once('disconnect', stop)
   else stop()

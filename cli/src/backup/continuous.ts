@@ -1,5 +1,5 @@
 // `quorate backup create --every` stores restore points until it is stopped. Its full backups run in a child process,
-// which is the same command line with a hidden flag. They hash and upload much more than a round does,
+// which is the same command line under another process title. They hash and upload much more than a round does,
 // and would otherwise delay the points.
 import { type ChildProcess, fork } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -14,7 +14,7 @@ import { requesterOf } from '@quorate/protocol/private'
 import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
 import { printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
-import { childFlag } from './child.ts'
+import { childTitle } from './child.ts'
 import { withBackupTarget } from './folder.ts'
 import { progressBar } from './progress.ts'
 import { timerHost, waitingNotes } from './waiting.ts'
@@ -105,8 +105,8 @@ function storePoints(
 /** Starts a full backup. The child prints its own result or error, and both go to standard error. */
 function startChild(done: (outcome: TakenOutcome) => void): ChildProcess {
   const [, script = '', ...args] = process.argv
-  args.splice(args.indexOf('create') + 1, 0, childFlag)
-  const child = fork(script, args, { stdio: ['ignore', 2, 2, 'ipc'] })
+  const execArgv = [...process.execArgv, `--title=${childTitle}`]
+  const child = fork(script, args, { execArgv, stdio: ['ignore', 2, 2, 'ipc'] })
   let taken: TakenBackup | undefined
   let failure: Error | undefined
   child.on('message', (message) => {

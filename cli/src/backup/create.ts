@@ -13,14 +13,13 @@ import type { SalvageResult } from '@quorate/backup/salvage/salvage'
 import { limits } from '@quorate/node/limits/limits'
 import { counted, durationText, roughSizeText } from '@quorate/node/text/units'
 import { backupTimeLevel, callOperation, requesterOf } from '@quorate/protocol/private'
-import { Option } from 'commander'
 import { durationMs } from '../common/arguments.ts'
 import type { CliCommand } from '../common/command.ts'
 import { type ClientOptions, withClient } from '../common/connection.ts'
 import { InterruptedError, UsageError } from '../common/errors.ts'
 import { type OutputFormat, printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
-import { becomeChild, childFlag, tellParent } from './child.ts'
+import { becomeChild, tellParent } from './child.ts'
 import { type BackupTarget, withBackupTarget } from './folder.ts'
 import { keepOf } from './keep.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
@@ -31,7 +30,6 @@ import { historyLines, pointText, reportLines } from './report-text.ts'
 import { timerHost, waitingNotes } from './waiting.ts'
 
 interface CreateOptions extends ClientOptions {
-  readonly asChild?: true
   readonly every?: string
   readonly keep?: string
   readonly rate: string
@@ -76,12 +74,10 @@ export function defineCreate(backup: CliCommand): void {
       '--partial',
       'keep what can be read of a partition that has no leader, is damaged or is not on the node, and label the backup salvaged',
     )
-    .addOption(new Option(childFlag).hideHelp())
     .clientOptions()
     .dataOption(
       'after a majority of the disks is lost: read this stopped node instead of a cluster, and label the backup salvaged',
     )
-    .example('quorate backup create /backups/prod --keep 48')
     .example('quorate backup create s3://acme/prod --every 5s --keep 14d')
     .action(runCreate)
 }
@@ -92,7 +88,7 @@ async function runCreate(
   command: CliCommand,
 ): Promise<void> {
   if (options.data !== undefined) return runSalvage(folder, options.data, options, command)
-  const isChild = options.asChild === true && becomeChild()
+  const isChild = becomeChild()
   const settings: Settings = {
     ...(isChild && { hasJournal: true }),
     keep: keepOf(options.keep),

@@ -80,7 +80,8 @@ test('a deleted topic is restored with --at, from a journal that was killed and 
   expect((await quorate(...format, '--plan', plan, '--node', id, '--data', data)).exitCode).toBe(0)
   await cluster.restart(id)
   const restored = (await cluster.connect()).stream(orders, { from: 'earliest', until: 'end' })
-  const values = (await Array.fromAsync(restored)).map(({ value }) => value)
+  const values: string[] = []
+  for await (const { value } of restored) values.push(value)
   expect(values.sort()).toEqual(['in the backup', 'in the journal'])
 
   const foreign = startJournal(...words)
