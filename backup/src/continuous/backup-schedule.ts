@@ -29,7 +29,10 @@ export interface BackupScheduleOptions {
 }
 
 const dayMs = 86_400_000
-/** A backup that has failed, or could not prune, is repeated after this share of the interval, which is an hour. */
+/**
+ * A backup that has failed, or could not prune, is repeated after this share of the interval, which is an hour. A large
+ * journal waits as long, because a busy cluster with a short retention would otherwise get thousands of backups a day.
+ */
 const retryShare = 1 / 24
 /** A smaller journal is quick to restore, however small the backup is. */
 const journalBytesMin = 1024 ** 3
@@ -71,11 +74,14 @@ export class BackupSchedule {
 
   startIfDue(clusterTimeMs: number): void {
     const { sizeBytes, isPruningBlocked } = this.#last
-    const isDue =
-      isPruningBlocked ||
-      this.#ageMs(clusterTimeMs) >= this.#everyMs ||
-      this.#journalBytes > Math.max(sizeBytes, journalBytesMin)
-    if (!isDue || this.#isRunning || this.#clock.monotonicMs() < this.#notBeforeMs) return
+    const isOutgrown = this.#journalBytes > Math.max(sizeBytes, journalBytesMin)
+    const dueMs = isOutgrown ? this.#everyMs * retryShare : this.#everyMs
+    if (isPruningBlocked || this.#ageMs(clusterTimeMs) >= dueMs) this.start()
+  }
+
+  /** Starts a backup, unless one is running or has recently failed. */
+  start(): void {
+    if (this.#isRunning || this.#clock.monotonicMs() < this.#notBeforeMs) return
     this.#isRunning = true
     this.#options.takeBackup((outcome) => this.#ended(outcome))
   }

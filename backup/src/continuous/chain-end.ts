@@ -5,6 +5,7 @@ import { orDamage, readCatalog } from '../files/catalog.ts'
 import { type BackupFolder, DamagedFileError } from '../files/layout.ts'
 import type { BackupManifest } from '../files/manifest.ts'
 import { presentIds, readBackup } from '../files/reader.ts'
+import { type PointLog, readHeader } from '../journal/header.ts'
 import { journalHours, lastPointName, namesOfHour, timeOfName } from '../journal/names.ts'
 import { baseOf, isPartlyAfter, readPoint } from '../journal/points.ts'
 import type { ChainEnd } from './journal-writer.ts'
@@ -64,6 +65,23 @@ function chainEnd(
   const metadata = backup.shards.find(({ shard }) => shardKey(shard) === metadataKey)
   const firstMetadataIndex = metadata?.end.index ?? 0
   return { previous: undefined, firstMetadataIndex, timeMs, logs: backup.shards }
+}
+
+/** A restore point that this command has stored. */
+export interface StoredPoint {
+  readonly name: string
+  readonly logs: readonly PointLog[]
+}
+
+/** Returns the error of a point's object if it has been deleted or damaged, and later points still need it. */
+export function lossOf(from: BackupFolder, point: StoredPoint): DamagedFileError | undefined {
+  const header = orDamage(() => readHeader(from, point.name))
+  if (!(header instanceof DamagedFileError)) return undefined
+  const id = presentIds(from).at(-1)
+  const backup = id === undefined ? undefined : orDamage(() => readBackup(from, id))
+  if (backup === undefined || backup instanceof DamagedFileError) return header
+  const { kind, shards } = backup.manifest
+  return kind === 'consistent' && !isPartlyAfter(point.logs, shards) ? undefined : header
 }
 
 const unusableCodes: ReadonlySet<string> = new Set([

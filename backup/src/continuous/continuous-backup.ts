@@ -5,9 +5,12 @@ import { CancellableScope, type ScopeOwner } from '@quorate/node/scheduling/canc
 import { race, resultOf, sleep, type Task, waitFor } from '@quorate/node/scheduling/task'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { backupTimeLevel } from '@quorate/protocol/private'
+import { bucketOf } from '../files/bucket-access.ts'
+import type { DamagedFileError } from '../files/layout.ts'
 import { sizeOf } from '../files/manifest.ts'
 import type { PointCut } from '../journal/header.ts'
 import { timeOfName } from '../journal/names.ts'
+import type { BackupCut } from '../online/cut.ts'
 import { type Listing, listLogs } from '../online/listing.ts'
 import {
   BackupRun,
@@ -18,7 +21,7 @@ import {
   retryMs,
 } from '../online/run.ts'
 import { BackupSchedule, type BackupScheduleOptions } from './backup-schedule.ts'
-import { findJournalStart, type JournalStart } from './chain-end.ts'
+import { findJournalStart, type JournalStart, lossOf, type StoredPoint } from './chain-end.ts'
 import { JournalWriter, type JournalWriterOptions } from './journal-writer.ts'
 import { type RoundOptions, Rounds } from './rounds.ts'
 
@@ -53,6 +56,8 @@ export interface RunningJournal {
 export const stalledMs = 300_000
 /** The time for the last point. Kubernetes kills a process 30 seconds after SIGTERM. */
 export const finishMs = 25_000
+/** The command warns if the names of its points are this far ahead of the cluster's clock. */
+const misdatedMs = 60_000
 /** The errors that no later round would avoid, besides those of `isFinal`. */
 const finalCodes: ReadonlySet<ErrorCode> = new Set([
   'QUORATE_BACKUP_FOREIGN',
@@ -76,13 +81,17 @@ class ContinuousBackup implements RunningJournal {
   #writer: JournalWriter | undefined
   /** The time of the newest restore point. */
   #pointMs = 0
-  #level = 0
+  #newestPoint: StoredPoint | undefined
+  /** The point whose object the next report looks for. */
+  #checkedPoint: StoredPoint | undefined
+  /** The outcome of the command. It is set once the last point is stored, and only its report is left. */
+  #outcome: ContinuousOutcome | undefined
   #isFinishing = false
   /** Ends the current wait for the next round. */
   #wake: (() => void) | undefined
   /** The monotonic time at which a failure was first seen since an object was stored. */
   #failingSinceMs: number | undefined
-  /** The monotonic time at which the current round began, or last copied something. */
+  /** The monotonic time at which the current round began, or last copied or stored something. */
   #activeAtMs = 0
   #reportedAtMs = Number.NEGATIVE_INFINITY
   #obstacle = 'the cluster or the backup directory was too slow'
@@ -102,7 +111,7 @@ class ContinuousBackup implements RunningJournal {
       enter: (run) => run(),
     }
     this.#scope = new CancellableScope(owner, (error) => this.#end({ error }))
-    this.#scope.start(this.#main(), () => this.#end({ value: this.#pointMs }))
+    this.#scope.start(this.#main(), (outcome) => this.#end(outcome))
   }
 
   finish(): void {
@@ -116,7 +125,7 @@ class ContinuousBackup implements RunningJournal {
     }
     this.#run.after(finishMs, () => {
       const detail = `no last restore point was stored within ${finishMs / 1000} seconds: ${this.#obstacle}`
-      this.#end({ error: incomplete(detail) })
+      this.#end(this.#outcome ?? { error: incomplete(detail) })
     })
     this.#wake?.()
   }
@@ -138,30 +147,41 @@ class ContinuousBackup implements RunningJournal {
     this.#done(outcome)
   }
 
-  *#main(): Task {
+  *#main(): Task<ContinuousOutcome> {
     const options = this.#options
-    const { rounds, schedule } = yield* this.#open()
-    for (let dueMs = this.#run.monotonicMs(); ; ) {
-      let isLast = false
+    const { writer, rounds, schedule } = yield* this.#open()
+    this.#activeAtMs = this.#run.monotonicMs()
+    if (bucketOf(options.disk) === undefined) this.#watchDisk()
+    for (let dueMs = this.#run.monotonicMs(); this.#outcome === undefined; ) {
       try {
+        if (this.#failingSinceMs !== undefined) yield* writer.finishUploads()
         yield* this.#waitForCut(rounds, dueMs)
-        isLast = this.#isFinishing
+        const isLast = this.#isFinishing
         this.#activeAtMs = this.#run.monotonicMs()
         dueMs = this.#activeAtMs + options.everyMs
-        const timeMs = yield* rounds.takePoint()
+        const cut = yield* rounds.takePoint()
         this.#failingSinceMs = undefined
         options.upToDate?.(this.#pointMs)
-        if (!this.#isFinishing) schedule.startIfDue(timeMs)
-        yield* this.#report(timeMs, schedule.problem(timeMs), isLast)
-        if (isLast) return
+        if (!this.#isFinishing) schedule.startIfDue(cut.timeMs)
+        if (isLast) {
+          const error = this.#findLoss()
+          if (error !== undefined) return { error }
+          this.#outcome = { value: this.#pointMs }
+        }
+        if (isLast || this.#isReportDue()) yield* this.#report(cut, schedule)
       } catch (error) {
         yield* this.#backOff(error)
         dueMs = this.#run.monotonicMs()
       }
     }
+    return this.#outcome
   }
 
-  *#open(): Task<{ readonly rounds: Rounds; readonly schedule: BackupSchedule }> {
+  *#open(): Task<{
+    readonly writer: JournalWriter
+    readonly rounds: Rounds
+    readonly schedule: BackupSchedule
+  }> {
     const options = this.#options
     const { listing, start } = yield* this.#findStart()
     const { end, backup, hasDamagedManifest } = start
@@ -173,11 +193,11 @@ class ContinuousBackup implements RunningJournal {
     const writer = new JournalWriter({ ...options, clusterId: listing.clusterId }, end)
     this.#writer = writer
     this.#pointMs = end.previous === undefined ? backup.timeMs : timeOfName(end.previous)
-    this.#level = backup.level
     const stored: RoundOptions['stored'] = (object, cut) => {
       this.#failingSinceMs = undefined
+      this.#activeAtMs = this.#run.monotonicMs()
       schedule.addJournalBytes(object.sizeBytes)
-      if (cut !== undefined) [this.#pointMs, this.#level] = [timeOfName(object.name), cut.level]
+      if (cut !== undefined) this.#pointStored(object.name, cut)
       options.stored?.(object, cut)
     }
     const progress = (doneBytes: number, totalBytes: number): void => {
@@ -185,7 +205,17 @@ class ContinuousBackup implements RunningJournal {
       options.progress?.(doneBytes, totalBytes)
     }
     const rounds = new Rounds({ ...options, stored, progress }, this.#run, listing, { writer, end })
-    return { rounds, schedule }
+    return { writer, rounds, schedule }
+  }
+
+  #pointStored(name: string, { timeMs, logs }: PointCut): void {
+    this.#pointMs = timeOfName(name)
+    this.#newestPoint = { name, logs }
+    this.#checkedPoint ??= this.#newestPoint
+    if (this.#pointMs - timeMs < misdatedMs) return
+    this.#options.warn(
+      `the cluster's clock has gone back, so new restore points are dated too late, and --at does not find them at their real times; to fix that at once, back up to a new directory or prefix`,
+    )
   }
 
   /** A failure here ends the command, because it is most likely a mistake that the operator should see at once. */
@@ -217,6 +247,7 @@ class ContinuousBackup implements RunningJournal {
     })
     yield* race<unknown>(woken, sleep(delayMs))
     this.#wake = undefined
+    this.#activeAtMs = this.#run.monotonicMs()
   }
 
   /** Waits before another round. Throws instead if the error is final, or if the rounds have failed for too long. */
@@ -235,15 +266,38 @@ class ContinuousBackup implements RunningJournal {
     this.#options.waiting?.(obstacle)
   }
 
-  /** Tells the cluster up to which time it is stored. While there is a problem, the silence raises the alert. */
-  *#report(timeMs: number, problem: string | undefined, isLast: boolean): Task {
-    const { reportEveryMs = 60_000, everyMs, warn } = this.#options
-    const nowMs = this.#run.monotonicMs()
+  /** A bucket's requests have deadlines, but a file system may never answer. */
+  #watchDisk(): void {
+    const isInRound = this.#wake === undefined
+    const leftMs = isInRound ? this.#activeAtMs + stalledMs - this.#run.monotonicMs() : stalledMs
+    if (leftMs > 0) this.#run.after(Math.ceil(leftMs), () => this.#watchDisk())
+    else this.#end({ error: incomplete(`${this.#options.folder} has not responded for 5 minutes`) })
+  }
+
+  #isReportDue(): boolean {
+    const { reportEveryMs = 60_000, everyMs } = this.#options
     // The next round would be too late if it came more than half a round after the report is due.
-    if (!isLast && nowMs + everyMs / 2 - this.#reportedAtMs < reportEveryMs) return
-    this.#reportedAtMs = nowMs
+    return this.#run.monotonicMs() + everyMs / 2 - this.#reportedAtMs >= reportEveryMs
+  }
+
+  /** Uploads succeed even if somebody has emptied the bucket, so each report first looks for an earlier point. */
+  #findLoss(): DamagedFileError | undefined {
+    const loss = this.#checkedPoint && lossOf(this.#options, this.#checkedPoint)
+    if (loss === undefined) this.#checkedPoint = this.#newestPoint
+    return loss
+  }
+
+  /** Tells the cluster up to which time it is stored. While there is a problem, the silence raises the alert. */
+  *#report({ timeMs, level }: BackupCut, schedule: BackupSchedule): Task {
+    const { warn } = this.#options
+    const loss = this.#findLoss()
+    this.#reportedAtMs = this.#run.monotonicMs()
+    if (loss !== undefined && !this.#isFinishing) schedule.start()
+    const problem = loss
+      ? `${loss.detail}, and new restore points need a full backup`
+      : schedule.problem(timeMs)
     if (problem !== undefined) warn(`${problem}, so the cluster shows the backup as stalled`)
-    if (problem !== undefined || this.#level < backupTimeLevel) return
+    if (problem !== undefined || level < backupTimeLevel) return
     const outcome = yield* this.#run.send({
       address: undefined,
       verb: 'backup-done',

@@ -127,6 +127,12 @@ export class JournalWriter {
     return { name, sizeBytes: open.sizeBytes }
   }
 
+  /** A bucket keeps an upload that has failed. This repeats it, so that an outage does not pile up further objects. */
+  *finishUploads(): Task {
+    const { disk, folder } = this.#options
+    if (bucketOf(disk) !== undefined) yield* changing((done) => disk.syncFolder(folder, done))
+  }
+
   /** Forgets everything since the last stored object, and deletes its temporary file. */
   rollBack(): void {
     const open = this.#open

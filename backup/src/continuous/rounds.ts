@@ -84,10 +84,10 @@ export class Rounds {
   }
 
   /**
-   * Takes a cut, and stores it as a restore point unless it equals the last one. Returns the cut's time once it is
+   * Takes a cut, and stores it as a restore point unless it equals the last one. Returns the cut once it is
    * stored. Throws QUORATE_BACKUP_INCOMPLETE if the cut cannot be copied, or the error of the disk.
    */
-  *takePoint(): Task<number> {
+  *takePoint(): Task<BackupCut> {
     const { pauseMs } = this.#options
     const retryMs = pauseMs === undefined ? cutRetryMs : undefined
     const cut = yield* takeCut(this.#run, { pauseMs, retryMs })
@@ -95,7 +95,7 @@ export class Rounds {
       throw newerFormat('the cluster', `feature level ${cut.level}`, latestLevel)
     if (this.#isStored(cut)) {
       this.#lastCopyMs = 0
-      return cut.timeMs
+      return cut
     }
     yield* sleep(heartbeatMs)
     const { logs: listed } = this.#sources.listing
@@ -107,7 +107,7 @@ export class Rounds {
     this.#stored = point.logs
     this.#lastCopyMs = this.#copyMs
     this.#copyMs = 0
-    return cut.timeMs
+    return cut
   }
 
   #isStored({ logs }: BackupCut): boolean {

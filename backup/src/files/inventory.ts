@@ -14,7 +14,9 @@ import {
   DamagedFileError,
   dataName,
   dataPath,
+  isHourName,
   isSha256,
+  journalName,
   manifestsName,
   reading,
   sequenceOf,
@@ -129,6 +131,9 @@ function checkEmpty(
 ): void {
   const names = all.filter((name) => !bystanders.has(name) && !isLockName(name))
   if (names.length === 0) return
+  // A running journal goes on adding objects to a bucket that has been emptied.
+  const hours = names.join() === journalName ? namesIn(from, `${from.folder}/${journalName}`) : []
+  if (hours.length > 0 && hours.every(isHourName)) return
   if ([catalogName, dataName, manifestsName].every((name) => names.includes(name)))
     throw catalogError
   const some = names.slice(0, 3).map((name) => JSON.stringify(name))

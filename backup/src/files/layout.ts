@@ -38,6 +38,11 @@ export function isSha256(name: string): boolean {
   return /^[0-9a-f]{64}$/.test(name)
 }
 
+/** Returns true for the name of a subdirectory of the journal, such as `20270131T12`. */
+export function isHourName(name: string): boolean {
+  return /^\d{8}T\d\d$/.test(name)
+}
+
 export function isBackupId(name: string): boolean {
   return /^\d{6,15}-\d{8}T\d{6}Z$/.test(name)
 }

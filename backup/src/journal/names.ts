@@ -1,6 +1,6 @@
 // The names of the journal's objects. An object is stored as `journal/<hour>/<name>`, so that the newest one, or the
 // one for a given time, is found with two short listings. Names sort by time.
-import { type BackupFolder, journalName } from '../files/layout.ts'
+import { type BackupFolder, isHourName, journalName } from '../files/layout.ts'
 import { namesIn } from '../files/reader.ts'
 
 /** The suffix of an object that is not a restore point, but holds entries that a later point needs. */
@@ -8,7 +8,6 @@ const partSuffix = '.part'
 /** The suffix of an unfinished object in a directory. Its name begins with the id of its run. */
 export const temporarySuffix = '.tmp'
 const namePattern = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)(\d{3})Z-[0-9a-f]{8}(?:\.part)?$/
-const hourPattern = /^\d{8}T\d\d$/
 
 /** Returns a name such as `20270131T120005123Z-5f3a9c01`. `runId` has 8 hex digits, and differs between commands. */
 export function objectName(timeMs: number, runId: string, isPoint: boolean): string {
@@ -52,7 +51,7 @@ export function objectPath(from: BackupFolder, name: string): string {
 
 /** Returns the hours that have a directory in the journal, oldest first. */
 export function journalHours(from: BackupFolder): string[] {
-  return namesIn(from, journalPath(from)).filter((hour) => hourPattern.test(hour))
+  return namesIn(from, journalPath(from)).filter(isHourName)
 }
 
 /** Returns the names of the objects of one hour, oldest first. */

@@ -66,7 +66,8 @@ function storePoints(
     runId: randomBytes(4).toString('hex'),
     takeBackup(done) {
       say('taking a full backup')
-      child = startChild(done)
+      // A backup that the signal has ended is no failure to warn about.
+      child = startChild((outcome) => signal.aborted || done(outcome))
     },
     progress: (doneBytes, totalBytes) => bar.show('catching up', doneBytes, totalBytes),
     waiting: (obstacle) => notes.waiting(obstacle),
