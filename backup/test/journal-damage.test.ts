@@ -84,6 +84,14 @@ test('a damaged newest object is an error, and no earlier point is chosen instea
   )
 })
 
+test('a missing object at the chosen time is an error, and no earlier point is chosen instead', () => {
+  change(middle, undefined)
+  expect(() => choosePoint(journal, { atMs: timeOfName(middle) })).toThrow(
+    `${middle} is missing; the last restore point before it is ${timeOf(first)}`,
+  )
+  expect(choosePoint(journal, { atMs: timeOfName(first) }).journal?.name).toBe(first)
+})
+
 test('an object of a newer feature level is refused as such', () => {
   change(last, withHeader(last, { cut: { ...readHeader(journal, last).cut, level: 99 } }))
   expect(() => choosePoint(journal)).toThrow(

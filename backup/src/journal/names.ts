@@ -78,3 +78,13 @@ export function lastPointName(
   }
   return undefined
 }
+
+/** Returns the name of the first object after a time, if there is one. */
+export function firstNameAfter(from: BackupFolder, atMs: number): string | undefined {
+  for (const hour of journalHours(from)) {
+    if (timeOfName(`${hour}5959999Z-00000000`) <= atMs) continue
+    const found = namesOfHour(from, hour).find((name) => timeOfName(name) > atMs)
+    if (found !== undefined) return found
+  }
+  return undefined
+}

@@ -6,7 +6,15 @@ import { orDamage } from '../files/catalog.ts'
 import { type BackupFolder, DamagedFileError, timeOfBackupId } from '../files/layout.ts'
 import { type Backup, backupIds, chooseBackup, openBackup, readBackup } from '../files/reader.ts'
 import { type PointCut, type PointLog, readHeader } from './header.ts'
-import { isObjectName, lastPointName, objectPath, timeOfName } from './names.ts'
+import {
+  firstNameAfter,
+  hourOf,
+  isObjectName,
+  lastPointName,
+  namesOfHour,
+  objectPath,
+  timeOfName,
+} from './names.ts'
 
 export interface JournalPoint extends PointCut {
   readonly name: string
@@ -44,8 +52,19 @@ export function choosePoint(from: BackupFolder, choice: PointChoice = {}): Resto
     return { base: baseOf(from, journal), journal }
   }
   if (backupId !== undefined) return { base: openBackup(from, backupId) }
-  const backup = atMs === undefined ? openBackup(from) : lastBackupAt(from, atMs)
   const name = lastPointName(from, atMs)
+  const point = lastStoredPoint(from, name, atMs)
+  if (name !== undefined && atMs !== undefined) checkNoneMissing(from, timeOfPoint(point), atMs)
+  return point
+}
+
+/** Chooses between the journal's point `name` and the last backup. */
+function lastStoredPoint(
+  from: BackupFolder,
+  name: string | undefined,
+  atMs: number | undefined,
+): RestorePoint {
+  const backup = atMs === undefined ? openBackup(from) : lastBackupAt(from, atMs)
   if (name === undefined) {
     if (backup === undefined) throw nothingAt(from, atMs ?? 0)
     return { base: backup }
@@ -59,6 +78,17 @@ export function choosePoint(from: BackupFolder, choice: PointChoice = {}): Resto
   }
   if (backup && isLater(backup, journal)) return { base: backup }
   return { base: baseOf(from, journal), journal }
+}
+
+/** Throws if the next object shows that objects after `chosenMs` are missing, because one may be the point at `atMs`. */
+function checkNoneMissing(from: BackupFolder, chosenMs: number, atMs: number): void {
+  const next = chosenMs < atMs ? firstNameAfter(from, atMs) : undefined
+  const header = next === undefined ? undefined : orDamage(() => readHeader(from, next))
+  const previous = header instanceof DamagedFileError ? undefined : header?.previous
+  if (previous === undefined || timeOfName(previous) <= chosenMs) return
+  if (namesOfHour(from, hourOf(previous)).includes(previous)) return
+  const problem = `is missing; the last restore point before it is ${new Date(chosenMs).toISOString()}, which --at can choose`
+  throw new DamagedFileError(objectPath(from, previous), problem)
 }
 
 /** Returns the time by which people know a point. `--at` with this time chooses it. */
