@@ -103,7 +103,8 @@ export function salvageAll(
   for (const name of cluster.names) {
     cluster.crash(name)
     const data = { disk: cluster.node(name).disk.process(), folder: '/data' }
-    salvageNode({ ...into, data, lock: { isHeld: () => true }, partial: true })
+    const scratch = scratchOf(cluster)
+    salvageNode({ ...into, data, scratch, lock: { isHeld: () => true }, partial: true })
   }
   return into
 }

@@ -1,4 +1,5 @@
 // A standby prepares a data directory pass by pass, and a format turns it into the same node as a plain restore.
+import { SimulatedBucket } from '@quorate/laboratory/simulator/devices/simulated-bucket'
 import { latestLevel } from '@quorate/node/limits/level'
 import { encodeCheckedText, replaceFileSync } from '@quorate/node/storage/folder/checked-text'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
@@ -214,6 +215,29 @@ describe('with a journal', () => {
     expectSame(next)
     expect(failureOf(() => site.pass(journal))).toContain('QUORATE_WRONG_CLUSTER')
   })
+})
+
+test('a standby follows a bucket whose requests fail and stall', () => {
+  const { simulation } = cluster
+  const bucket = new SimulatedBucket({
+    name: 'acme',
+    scheduler: simulation,
+    random: simulation.random,
+  })
+  const journal = startJournal(cluster, bucket.process('prod'))
+  pointWith(journal, 2)
+  bucket.faults = {
+    failShare: 0.2,
+    lostReplyShare: 0.1,
+    stallShare: 0.1,
+    only: ({ kind }) => kind !== 'put',
+  }
+  site.pass(bucket.process('prod'))
+  for (const count of [3, 1, 2]) pointWith(journal, count)
+  expect(site.pass(bucket.process('prod'), { stepBytes: 1 }).timeMs).toBe(journal.pointMs)
+  pointWith(journal, 1)
+  expect(dataReads(expectSame(bucket.process('prod')))).toEqual([])
+  expect(bucket.counters.faults).toBeGreaterThan(5)
 })
 
 describe('prepared files that cannot be used are refused and kept', () => {

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type BackupOptions, backup } from './backup/backup.ts'
+import { takeover } from './backup/takeover.ts'
 import { cost } from './cost/cost.ts'
 import { delay } from './delay/delay.ts'
 import { timers } from './delay/timers.ts'
@@ -21,7 +22,7 @@ import { steady } from './steady.ts'
 
 const usage = `npm run bench -- WHAT [options]
   WHAT          cost (the default), peers, kafka, python, steady, security, backup, growth, delay, timers,
-                large-cluster or limit
+                takeover, large-cluster or limit
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and cost, and 1 for growth)
   --rounds N    of cost and python (default 3), of growth (default 1), of peers and kafka (default 5),
                 and of backup (default 6)
@@ -32,6 +33,7 @@ const usage = `npm run bench -- WHAT [options]
   --partitions N, --connections N, --groups N, --records N
                 the larger sizes of growth (default 1000, 500, 100 and 100000)
   --gib N       backup: the size that is backed up and restored (default 10); it needs three times that on disk
+                takeover: the larger of its two sizes (default 10); it needs a little over four times that on disk
   --rate SIZE   backup: the --rate of the backups under load (default: that of the command)
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
                 kafka: any of quorate, kafka and kafka-flush (default all)
@@ -104,6 +106,7 @@ async function main(): Promise<number> {
     python: () => python(rounds, records(10_000)),
     timers: () => timers(records(1_000_000)),
     backup: () => backup({ ...options, ...backupOptionsOf(values) }),
+    takeover: () => takeover(Number(values.gib) * 1024 ** 3, dataFolder),
     growth: () => growth({ ...options, ...growthOptionsOf(values) }),
     peers: () => peers({ ...options, ...peersOptionsOf(values, 10) }),
     kafka: () =>

@@ -110,6 +110,7 @@ test('a standby prints the age of its point every minute, also when no new one c
   await standby.stop()
   expect([standby.outcome, count('the prepared files stay')]).toEqual(['stopped', 1])
   await runFormat({ plan, node: 'n1', data, backup })
+  expect(printed).toContain('used the files that the standby had prepared')
   expect(readdirSync(join(root, 'volume'))).toEqual(['n1'])
   expect(verifyStorage(createNodeDisk(), data)).toMatchObject({
     clean: true,
@@ -134,9 +135,9 @@ test('a standby retries while its source is away, and fails after five minutes w
   expect(Math.round((Date.now() - sinceMs) / 10_000)).toBe(30)
   expect(standby.outcome).toMatchObject({
     headline: expect.stringMatching(/no progress for 5m: .*backup does not exist/),
-    next: expect.stringMatching(
-      /the prepared files stay in .*, and are complete as of 2023-.* ago/,
-    ),
+    later: [
+      expect.stringMatching(/the prepared files stay in .*, and are complete as of 2023-.* ago/),
+    ],
   })
   expect(readdirSync(join(`${data}.standby`, 'progress'))).toHaveLength(2)
 })

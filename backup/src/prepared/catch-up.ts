@@ -22,7 +22,7 @@ export interface WantedLog {
 }
 
 export interface CopyOptions {
-  /** About this many bytes are copied before the progress is saved, or unpacked at a time. The default is 256 MiB. */
+  /** About this many bytes are copied before the progress is saved, or unpacked at a time. */
   readonly stepBytes?: number
   /** Called as entries are copied, with approximate numbers of bytes. Entries that were prepared before do not count. */
   progress?(doneBytes: number, totalBytes: number): void
@@ -36,7 +36,9 @@ interface Goal extends WantedLog {
   readonly startIndex: number
 }
 
-const defaultStepBytes = 256 * 1024 * 1024
+const stepBytesMin = 256 * 1024 * 1024
+/** Each step costs a few fsyncs for each log, so more logs get larger steps. */
+const stepBytesPerLog = 1024 * 1024
 /** A log can need one more attempt because its files are damaged, and another because it starts too late. */
 const attemptsMax = 3
 /** A log that ends at most this long before a backup continues from the journal, which has less to skip. */
@@ -58,7 +60,8 @@ export function* catchUp(
     const stored = logs.get(key)
     return { ...each, key, stored, startIndex: stored?.start.index ?? 0 }
   })
-  const copy = new PointCopy(point, scratch, options)
+  const { stepBytes = Math.max(stepBytesMin, stepBytesPerLog * goals.length), progress } = options
+  const copy = new PointCopy(point, scratch, stepBytes, progress)
   try {
     for (let attempt = 1; ; attempt += 1) {
       const behind = goals.filter(({ log, startIndex, end }) => !log.isAt(startIndex, end))
@@ -86,12 +89,17 @@ class PointCopy {
   #doneBytes = 0
   #totalBytes = 0
 
-  constructor({ base, journal }: RestorePoint, scratch: BackupFolder, options: CopyOptions) {
+  constructor(
+    { base, journal }: RestorePoint,
+    scratch: BackupFolder,
+    stepBytes: number,
+    progress: CopyOptions['progress'],
+  ) {
     this.#base = base
     this.#journal = journal
     this.#scratch = scratch
-    this.#stepBytes = options.stepBytes ?? defaultStepBytes
-    this.#progress = options.progress
+    this.#stepBytes = stepBytes
+    this.#progress = progress
   }
 
   /** No log may end after the point. */
@@ -105,7 +113,9 @@ class PointCopy {
     const steps = journal && journalSteps(base, journal, { stepBytes: this.#stepBytes, isNeeded })
     const parts = [...files, ...(steps ?? [])]
     this.#totalBytes = parts.reduce((sum, { sizeBytes }) => sum + sizeBytes, this.#doneBytes)
-    bucketOf(base.disk)?.readAhead(files.map(({ sha256 }) => ({ path: dataPath(base, sha256) })))
+    bucketOf(base.disk)?.readAhead(
+      files.map(({ sha256, sizeBytes }) => ({ path: dataPath(base, sha256), sizeBytes })),
+    )
     for (const goal of ofBase) {
       if (goal.stored !== undefined)
         yield* this.#follow(goal, goal.stored, (bytes) => this.#report(this.#doneBytes + bytes))

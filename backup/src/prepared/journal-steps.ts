@@ -40,13 +40,16 @@ export function journalSteps(
 ): JournalStep[] {
   const steps: JournalStep[] = []
   let step = { name: goal.name, sizeBytes: 0 }
+  let testedHour = hourOf(goal.name)
   for (const { name, sizeBytes } of objectsDownFrom(base, goal.name)) {
-    const isDue = step.sizeBytes >= stepBytes || hourOf(name) !== hourOf(step.name)
+    const isFull = step.sizeBytes >= stepBytes
+    const isDue = isFull || hourOf(name) !== testedHour
     const point = isDue && isPointName(name) ? orDamage(() => readPoint(base, name)) : undefined
     // A damaged object matters only if it is on the chain of `goal`, and unpacking then reports it.
     if (point !== undefined && !(point instanceof DamagedFileError)) {
       if (isPartlyAfter(base.manifest.shards, point.logs) || !isNeeded(point)) break
-      if (!isPartlyAfter(point.logs, goal.logs)) {
+      testedHour = hourOf(name)
+      if (isFull && !isPartlyAfter(point.logs, goal.logs)) {
         steps.push(step)
         step = { name, sizeBytes: 0 }
       }

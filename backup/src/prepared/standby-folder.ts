@@ -48,40 +48,25 @@ export function isStandbyFolder(disk: Disk, folder: string): boolean {
 }
 
 /**
- * Creates the directory if needed, and records that its logs now follow this cluster. It refuses prepared files that
- * it cannot use instead of deleting them, because a mistyped argument must not destroy hours of work.
+ * Throws if the directory has files that cannot be used for this claim. They are refused instead of deleted, because a
+ * mistyped argument must not destroy hours of work. Returns true if the marker records the claim already.
  */
-export function claimStandbyFolder({ disk, work }: Workplace, claim: StandbyClaim): void {
+export function checkStandbyFolder({ disk, work }: Workplace, claim: StandbyClaim): boolean {
   const others = disk.listSync(work).filter((name) => !bystanders.has(name) && !isLockName(name))
   if (others.length > 0 && !isStandbyFolder(disk, work))
     throw new QuorateError('QUORATE_DATA_FOREIGN', `${work} holds ${others.slice(0, 3).join(', ')}`)
-  const { clusterId, level } = claim
-  const path = `${work}/${markerName}`
-  const bytes = readCheckedFileSync(disk, path)
-  const found = bytes && decodeCheckedText(bytes)
-  // A damaged marker is replaced, because the chain hashes reveal any log that belongs to another cluster.
-  if (matches(versionSchema, found)) {
-    if (
-      found.formatVersion !== formatVersion ||
-      !matches(markerSchema, found) ||
-      found.level > latestLevel
-    ) {
-      const detail = `${work} was prepared by a newer version of quorate; use that version, or delete the directory to copy everything again`
-      throw new QuorateError('QUORATE_FORMAT_VERSION', detail)
-    }
-    checkClaim(work, found, claim)
-    if (found.clusterId === clusterId && found.level === level) return
+  const bytes = readCheckedFileSync(disk, `${work}/${markerName}`)
+  const marker = bytes && decodeCheckedText(bytes)
+  // A damaged marker does not matter, because the chain hashes reveal any log that belongs to another cluster.
+  if (!matches(versionSchema, marker)) return false
+  if (
+    marker.formatVersion !== formatVersion ||
+    !matches(markerSchema, marker) ||
+    marker.level > latestLevel
+  ) {
+    const detail = `${work} was prepared by a newer version of quorate; use that version, or delete the directory to copy everything again`
+    throw new QuorateError('QUORATE_FORMAT_VERSION', detail)
   }
-  ensureFolderSync(disk, work)
-  disk.syncFolderSync(folderOf(work))
-  replaceFileSync(disk, path, encodeCheckedText({ magic, formatVersion, clusterId, level }))
-}
-
-function checkClaim(
-  work: string,
-  marker: Pick<StandbyClaim, 'clusterId' | 'level'>,
-  claim: StandbyClaim,
-): void {
   if (![claim, ...claim.origins].some(({ clusterId }) => clusterId === marker.clusterId)) {
     const detail = `${work} was prepared from cluster ${marker.clusterId}, but the backup is of cluster ${claim.clusterId}; delete the directory to copy everything again`
     throw new QuorateError('QUORATE_WRONG_CLUSTER', detail)
@@ -90,4 +75,16 @@ function checkClaim(
     const detail = `${work} was prepared for feature level ${marker.level}, but the cluster plan has level ${claim.level}; write a new plan with this version of quorate`
     throw new QuorateError('QUORATE_FORMAT_VERSION', detail)
   }
+  return marker.clusterId === claim.clusterId && marker.level === claim.level
+}
+
+/** Checks the directory, creates it if needed, and records that its logs now follow the claim's cluster. */
+export function claimStandbyFolder(place: Workplace, claim: StandbyClaim): void {
+  if (checkStandbyFolder(place, claim)) return
+  const { disk, work } = place
+  const { clusterId, level } = claim
+  ensureFolderSync(disk, work)
+  disk.syncFolderSync(folderOf(work))
+  const bytes = encodeCheckedText({ magic, formatVersion, clusterId, level })
+  replaceFileSync(disk, `${work}/${markerName}`, bytes)
 }

@@ -19,6 +19,7 @@ import {
   metadataConfiguration,
   metadataReplicaId,
 } from '@quorate/node/storage/folder/plan'
+import type { PlanRestore } from '@quorate/node/storage/folder/plan-restore'
 import type { HardStateRecord } from '@quorate/node/storage/hard-state/hard-state-format'
 import {
   EntryType,
@@ -47,8 +48,10 @@ import {
 import { metadataAt } from '../prepared/prepared-metadata.ts'
 import type { ReplicaFiles } from '../prepared/replica-files.ts'
 import {
+  checkStandbyFolder,
   claimStandbyFolder,
   isStandbyFolder,
+  type StandbyClaim,
   standbyFolderOf,
   standbyWorkplace,
 } from '../prepared/standby-folder.ts'
@@ -87,9 +90,9 @@ export function restoreNode(
   const standby = isStandbyFolder(disk, standbyFolderOf(folder))
     ? standbyWorkplace(disk, folder)
     : undefined
+  const { restore } = plan
   const replicaFolders = new Set<string>()
   const write: WriteReplicas = (data, identity) => {
-    const { restore } = plan
     if (restore === undefined) throw new QuorateError('QUORATE_INTERNAL', 'the plan has no backup')
     const from = { disk: source.disk ?? disk, folder: source.folder }
     const place = standby ?? { disk, data, work: `${data}/work` }
@@ -97,21 +100,25 @@ export function restoreNode(
     const restoration = openRestoration(from, plan, restore, (point) =>
       metadataAt(point, place, source.progress),
     )
-    if (standby !== undefined) {
-      const { clusterId } = restoration.backup.manifest
-      claimStandbyFolder(place, { clusterId, origins: restore.origins, level: plan.formatVersion })
-    }
+    if (standby !== undefined) claimStandbyFolder(standby, claimOf(plan, restore))
     const contents = writeReplicas({ ...place, identity }, restoration, source)
     for (const shard of contents.shards) replicaFolders.add(replicaName(shard))
     if (standby === undefined) removeTreeSync(disk, place.work)
     return contents
   }
   try {
+    if (standby !== undefined && restore !== undefined)
+      checkStandbyFolder(standby, claimOf(plan, restore))
     formatNodeWith(disk, plan, nodeId, folder, write, standby?.data)
   } catch (error) {
     throw workplaceError(error)
   }
   if (standby !== undefined) removeUnused(standby, folder, replicaFolders)
+}
+
+function claimOf({ formatVersion: level }: ClusterPlan, { origins }: PlanRestore): StandbyClaim {
+  const { clusterId } = required(origins.at(-1), 'the last origin is the cluster of the backup')
+  return { clusterId, origins, level }
 }
 
 /**

@@ -40,7 +40,6 @@ import { jsonText } from '../common/output.ts'
 import { randomPlan, readPlanFile } from '../common/plan-file.ts'
 import { fabricText } from '../common/text.ts'
 import { authorityOf, certificateReport } from './cert.ts'
-import type { StandbyLock } from './standby-lock.ts'
 
 /** Asks the plan's other nodes about `node`. It rejects if one knows it already, and otherwise returns a note. */
 type AskPeers = (plan: ClusterPlan, node: string, planFile: string) => Promise<string>
@@ -283,27 +282,27 @@ async function formatFrom(
   const isSigned = plan.authority !== undefined && planNode(plan, node) !== undefined
   const text = isSigned ? await nodeCertificateOf(plan, node, names) : undefined
   let note = ''
-  let standby: StandbyLock | undefined
-  try {
-    standby = await (await import('./standby-lock.ts')).lockStandby(data)
+  const format = async (): Promise<void> => {
     // A directory that is in use gets its own error, which says to start the node instead of replacing it.
     if (askPeers !== undefined && createNodeDisk().listSync(data).length === 0)
       note = await askPeers(plan, node, file)
     mkdirSync(dirname(data), { recursive: true })
     if (backup === undefined) formatNode(createNodeDisk(), plan, node, data)
     else await (await import('./restore.ts')).formatFromBackup(plan, node, data, backup)
+  }
+  let ofStandby = ''
+  try {
+    if (!existsSync(`${data}.standby`)) await format()
+    else ofStandby = await (await import('./standby-lock.ts')).formatBesideStandby(data, format)
   } catch (error) {
     throw folderError(error, `--data ${data}`)
-  } finally {
-    standby?.release()
   }
-  if (standby !== undefined && existsSync(`${data}.standby`))
-    note += `note: the node does not need ${data}.standby, so you can delete that directory\n`
   process.stderr.write(
     `formatted ${data} for node ${node} of cluster ${plan.clusterId}\n` +
       (backup === undefined
         ? ''
         : `restored its replicas from backup ${plan.restore?.backupId}${plan.restore?.point ? ' and its journal' : ''}\n`) +
+      ofStandby +
       (text === undefined ? '' : certificateReport(writeNodeCertificate(data, text), text)) +
       note,
   )

@@ -26,6 +26,25 @@ export async function lockStandby(data: string): Promise<StandbyLock | undefined
   }
 }
 
+/** Locks the standby's directory while `format` runs. Resolves with a line that says what became of its files. */
+export async function formatBesideStandby(
+  data: string,
+  format: () => Promise<void>,
+): Promise<string> {
+  const folder = standbyFolderOf(data)
+  const lock = await lockStandby(data)
+  try {
+    const wasPrepared = isStandbyFolder(createNodeDisk(), folder)
+    await format()
+    if (!wasPrepared) return ''
+    return isStandbyFolder(createNodeDisk(), folder)
+      ? `note: the node does not need ${folder}, so you can delete that directory\n`
+      : `used the files that the standby had prepared in ${folder}\n`
+  } finally {
+    lock?.release()
+  }
+}
+
 /** Returns a clearer error if a node could not start because `given` is, or lies beside, the directory of a standby. */
 export function explainStandby(error: unknown, given: string): unknown {
   const codes = ['QUORATE_DATA_NOT_FORMATTED', 'QUORATE_DATA_FOREIGN', 'QUORATE_DATA_IN_USE']

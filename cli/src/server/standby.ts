@@ -155,8 +155,11 @@ class Standby {
   }
 
   /** Throws if the standby must give up. */
-  #failed(error: unknown): void {
-    if (!(error instanceof QuorateError) || finalCodes.has(error.code)) throw error
+  #failed(thrown: unknown): void {
+    // The error of a bucket comes with its own advice.
+    const guide = thrown instanceof GuidedError ? thrown : undefined
+    const error = guide === undefined ? thrown : guide.cause
+    if (!(error instanceof QuorateError) || finalCodes.has(error.code)) throw thrown
     if (!this.#watch.failed(performance.now(), this.#leftBytes)) {
       say(`warning: ${printable(error.message)}; trying again in ${durationText(retryEveryMs)}`)
       return
@@ -165,7 +168,10 @@ class Standby {
       this.#point === undefined ? '' : `, and are complete as of ${timeText(this.#point)}`
     throw new GuidedError(error, {
       headline: `the standby has made no progress for ${durationText(stallMs)}: ${error.message}`,
-      next: `fix the cause, and run the command again; the prepared files stay in ${standbyFolderOf(this.#data)}${reached}`,
+      next: guide?.next ?? 'fix the cause',
+      later: [
+        `run the command again; the prepared files stay in ${standbyFolderOf(this.#data)}${reached}`,
+      ],
     })
   }
 }
