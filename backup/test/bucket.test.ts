@@ -107,6 +107,16 @@ describe('backups in a bucket', () => {
     },
   )
 
+  test('are verified with concurrent requests, one for each small file', () => {
+    const { bucket } = newBucket()
+    const { id } = new SourceCluster(20).add(40).backUp(bucket.process('prod')).manifest
+    const from = bucket.process('prod')
+    expect(verifyBackup(from, id).problems).toEqual([])
+    expect(bucket.objects.size).toBeGreaterThan(100)
+    expect(from.store.requests).toBeLessThanOrEqual(bucket.objects.size)
+    expect(from.store.blockedMs).toBeLessThan((from.store.requests * 30) / 5)
+  })
+
   test('are named in a hint if the prefix is too short or too long', () => {
     const { bucket } = newBucket()
     new SourceCluster().add(1).backUp(bucket.process('site/prod'))
@@ -179,6 +189,14 @@ describe('changes', () => {
     to.disk.syncFolderSync(`${to.folder}/data`)
     expect(bucket.objects.size).toBe(200)
     expect(to.store.blockedMs).toBeLessThan((200 * 30) / 4)
+  })
+
+  test('a wait for uploads reports how many bytes have been stored', () => {
+    const reports: number[][] = []
+    const to = newBucket().bucket.process('prod', { uploading: (...bytes) => reports.push(bytes) })
+    for (const name of range(1, 3)) put(to, `data/${name}`, new Uint8Array(10))
+    to.disk.syncFolderSync(`${to.folder}/data`)
+    expect(reports).toEqual([0, 10, 20].map((doneBytes) => [doneBytes, 30]))
   })
 
   test('the asynchronous methods never block, and no sync succeeds while an upload is missing', () => {

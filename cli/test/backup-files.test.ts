@@ -8,7 +8,7 @@ import { dataPath, manifestPath } from '@quorate/backup/files/layout'
 import { lockBackupFolder } from '@quorate/backup/files/lock.io'
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { QuorateError } from '@quorate/protocol'
-import { afterAll, describe, expect, test } from 'vitest'
+import { afterAll, describe, expect, test, vi } from 'vitest'
 import { SourceCluster } from '../../backup/test/source-logs.ts'
 import { progressBar } from '../src/backup/progress.ts'
 import { describeFailure } from '../src/failure.ts'
@@ -108,6 +108,18 @@ describe('ls and verify', () => {
       const drawn = ['\r\x1b[Kcopying [#####---------------] 25%', '\r\x1b[K']
       expect(written).toEqual(isTTY ? drawn : [])
     }
+  })
+
+  test('a log gets a line of progress after 10 seconds, and then every 30 seconds', () => {
+    const written: string[] = []
+    const bar = progressBar({ isTTY: false, columns: 0, write: (text) => written.push(text) })
+    const now = vi.spyOn(performance, 'now')
+    for (let second = 0; second <= 50; second += 1) {
+      now.mockReturnValue(second * 1000)
+      bar.show('copying', second * 1024, 100 * 1024)
+    }
+    now.mockRestore()
+    expect(written).toEqual(['copying: 10% 10KiB of 100KiB\n', 'copying: 40% 40KiB of 100KiB\n'])
   })
 })
 

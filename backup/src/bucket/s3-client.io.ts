@@ -13,6 +13,7 @@ import {
 } from '@aws-sdk/client-s3'
 import type { ObjectPage, ObjectPart, StoreOutcome } from './object-store.ts'
 import {
+  invalidEndpoint,
   KnownFailure,
   lasting,
   notS3,
@@ -116,6 +117,8 @@ export class S3Bucket {
     this.#client ??= new S3Client({
       region: this.#region,
       maxAttempts: 1,
+      // Without a logger, the SDK prints a warning for each upload that fails.
+      logger: { debug() {}, info() {}, warn() {}, error() {} },
       // Many servers refuse or mishandle the checksums that newer versions of the SDK add.
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
@@ -213,12 +216,7 @@ export class S3Bucket {
 function needsPathStyle(endpoint: string | undefined): boolean {
   if (endpoint === undefined) return false
   const url = URL.parse(endpoint)
-  if (url === null || !/^https?:$/.test(url.protocol) || url.username !== '') {
-    const advice = 'set AWS_ENDPOINT_URL to a URL such as https://s3.example.com:9000'
-    throw new KnownFailure(
-      lasting('the endpoint must be an http:// or https:// URL without credentials', advice),
-    )
-  }
+  if (url === null || !/^https?:$/.test(url.protocol)) throw new KnownFailure(invalidEndpoint)
   return !/\.amazonaws\.com(?:\.cn)?$/.test(url.hostname)
 }
 

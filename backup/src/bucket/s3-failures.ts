@@ -26,6 +26,11 @@ const checkNetwork =
   'check the server, the network and AWS_ENDPOINT_URL, then run the command again'
 const checkCredentials = 'check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE'
 
+export const invalidEndpoint: StoreFailure = lasting(
+  'the endpoint is not an http:// or https:// URL',
+  'set AWS_ENDPOINT_URL to a URL such as https://s3.example.com:9000',
+)
+
 const transientCodes =
   /^(?:RequestTimeout|RequestTimeTooSkewed|SlowDown|OperationAborted|BadDigest|IncompleteBody|IDPCommunicationError|Throttling)/
 const credentialCodes =
@@ -52,6 +57,7 @@ export function storeFailureOf(error: S3Error, server: string, region: string): 
   const status = error.$response?.statusCode ?? 0
   if (status >= 300) return refusalOf(error, status, server, region)
   const code = error.code ?? ''
+  if (code === 'ERR_INVALID_URL') return invalidEndpoint
   if (/CERT|SELF_SIGNED|UNABLE_TO_VERIFY/.test(code)) {
     const advice =
       'check the host name, and set NODE_EXTRA_CA_CERTS to the file of a private certificate authority'

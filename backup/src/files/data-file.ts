@@ -8,6 +8,7 @@ import { EntryScanner } from '@quorate/node/storage/log/entry-scanner'
 import type { LogEntry, ShardId } from '@quorate/node/storage/log/log-entry'
 import type { LogMark } from '@quorate/node/storage/log/log-view'
 import { QuorateError } from '@quorate/protocol'
+import { bucketOf } from './bucket-access.ts'
 import { type BackupFolder, DamagedFileError, dataPath, reading } from './layout.ts'
 import {
   type BackupShard,
@@ -19,6 +20,15 @@ import {
 import { trailerBytes } from './trailer.ts'
 
 const blockBytes = 1024 * 1024
+
+/** Lets a bucket download files before they are read. The caller then reads them whole, in this order. */
+export function readFilesAhead(from: BackupFolder, files: readonly DataFile[]): void {
+  bucketOf(from.disk)?.readAhead(
+    files
+      .filter(({ location }) => location === undefined)
+      .map(({ sha256, sizeBytes }) => ({ path: dataPath(from, sha256), sizeBytes })),
+  )
+}
 
 /** Yields the state at the shard's log start in pieces. It yields nothing if the log starts at index 0. */
 export function* readState(from: BackupFolder, { state }: BackupShard): Generator<Uint8Array> {

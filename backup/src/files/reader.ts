@@ -91,6 +91,11 @@ function orElse<Result>(fallback: Result, read: () => Result): Result {
   }
 }
 
+/** Lets a bucket download the manifests of these backups before they are read, in this order. */
+export function readManifestsAhead(from: BackupFolder, ids: readonly string[]): void {
+  bucketOf(from.disk)?.readAhead(ids.map((id) => ({ path: manifestPath(from, id) })))
+}
+
 /** Reads the manifest of a backup. `id` must come from `backupIds`. */
 export function readBackup(from: BackupFolder, id: string): Backup {
   const path = manifestPath(from, id)

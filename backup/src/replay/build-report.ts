@@ -11,7 +11,9 @@ import {
   shardKey,
 } from '@quorate/node/storage/log/log-entry'
 import { deadlineOf, isLetterTopic } from '@quorate/protocol'
+import { readFilesAhead } from '../files/data-file.ts'
 import type { BackupShard } from '../files/manifest.ts'
+import { filesOf } from '../files/manifest.ts'
 import { hasTransactions, matchTransactions } from './matching.ts'
 import type { TransactionMismatch } from './mismatch.ts'
 import { partitionsOf, type ReplaySource, replayMetadata, replayPartition } from './replay.ts'
@@ -34,6 +36,10 @@ export function buildReport(
   const metadata = replayMetadata(source)
   const partitions = partitionsOf(source, metadata)
   const byKey = new Map(partitions.map((each) => [shardKey(each.shard.shard), each]))
+  readFilesAhead(
+    source,
+    partitions.flatMap(({ shard }) => filesOf(shard)),
+  )
   const idle = new Set<ShardKey>()
   const facts = surveyPartitions(metadata, (shard, visitor) => {
     const partition = required(byKey.get(shardKey(shard)), 'a backup has every partition')

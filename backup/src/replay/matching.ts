@@ -12,6 +12,7 @@ import type { PartitionMachine } from '@quorate/node/partition/machine/machine'
 import { commits } from '@quorate/node/partition/parts/commits'
 import { parseShardKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { deadlineOf } from '@quorate/protocol'
+import { readFilesAhead } from '../files/data-file.ts'
 import { sizeOf } from '../files/manifest.ts'
 import { LogStartView, type ShareEvidence, type TransactionEvidence } from './evidence.ts'
 import {
@@ -104,7 +105,12 @@ class Matcher implements Partitions {
 
   /** Reads every log that has transactions once, to compute the checksums of the buckets. */
   constructor(source: ReplaySource, metadata: MetadataMachine, idle: ReadonlySet<ShardKey>) {
-    const views = partitionsOf(source, metadata).map((each) => new LogStartView(source, each))
+    const partitions = partitionsOf(source, metadata)
+    readFilesAhead(
+      source,
+      partitions.flatMap(({ shard }) => shard.state ?? []),
+    )
+    const views = partitions.map((each) => new LogStartView(source, each))
     this.starts = new Map(views.map((view) => [view.key, view]))
     this.metadataIndex = metadata.applied.index
     const kafkaTopic = kafkaTopicOf(metadata.state)
@@ -118,7 +124,9 @@ class Matcher implements Partitions {
     this.#halfDeadlines = new Float64Array(buckets)
     const unfinished = new Set<string>()
     const open: [ShareEvidence, ShardKey][] = []
-    for (const view of views.filter(({ key }) => !idle.has(key))) {
+    const active = views.filter(({ key }) => !idle.has(key))
+    this.#readAhead(active)
+    for (const view of active) {
       const lastMs = view.read(source, (evidence) => {
         this.#involved.add(view)
         this.#count(evidence)
@@ -170,6 +178,7 @@ class Matcher implements Partitions {
   /** Reads the logs again, and judges every transaction in these buckets. */
   judge(buckets: ReadonlySet<number>): TransactionMismatch[] {
     const byId = new Map<string, TransactionEvidence[]>()
+    this.#readAhead([...this.#involved])
     for (const view of this.#involved) {
       view.read(this.#source, (evidence) => {
         if (!buckets.has(this.#bucketOf(evidence.id))) return
@@ -214,6 +223,13 @@ class Matcher implements Partitions {
     // The hash is odd, so that it is never zero.
     const hash = hashOf(`${coordinator} ${participant} ${id}`) | 1
     this.#sums[bucket] = (this.#sums[bucket] ?? 0) + sign * hash
+  }
+
+  #readAhead(views: readonly LogStartView[]): void {
+    readFilesAhead(
+      this.#source,
+      views.flatMap(({ partition }) => partition.shard.files),
+    )
   }
 
   #bucketOf(id: string): number {

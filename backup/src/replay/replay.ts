@@ -20,9 +20,9 @@ import { sameChain } from '@quorate/node/storage/log/chain'
 import { type LogEntry, metadataKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
-import { filePath, readEntryFile, readState } from '../files/data-file.ts'
+import { filePath, readEntryFile, readFilesAhead, readState } from '../files/data-file.ts'
 import { type BackupFolder, DamagedFileError } from '../files/layout.ts'
-import { type BackupManifest, type BackupShard, shardName } from '../files/manifest.ts'
+import { type BackupManifest, type BackupShard, filesOf, shardName } from '../files/manifest.ts'
 
 /** A backup, or the logs of one that is not published yet. */
 export interface ReplaySource extends BackupFolder {
@@ -57,6 +57,7 @@ export function replayMetadata(
   const { plan, shards } = source.manifest
   const shard = shards.find((each) => shardKey(each.shard) === metadataKey)
   if (shard === undefined) throw lacks(source, 'the metadata')
+  readFilesAhead(source, filesOf(shard))
   const pieces: Uint8Array[] = []
   const reader: StateReader<MetadataMachine> = {
     read: (bytes) => void pieces.push(bytes),

@@ -4,7 +4,7 @@
 import { metadataKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
 import { orDamage, readCatalog } from '../files/catalog.ts'
-import { filePath, readBlocks } from '../files/data-file.ts'
+import { filePath, readBlocks, readFilesAhead } from '../files/data-file.ts'
 import { type BackupFolder, DamagedFileError, manifestPath } from '../files/layout.ts'
 import { type BackupShard, filesOf, shardName, sizeOf } from '../files/manifest.ts'
 import { type Backup, backupIds, readBackup } from '../files/reader.ts'
@@ -117,6 +117,10 @@ class LogChecker {
     const metadata = log && this.#check(log, () => replayMetadata(backup))
     if (metadata === undefined) return
     const partitions = this.#ofManifest(() => partitionsOf(backup, metadata)) ?? []
+    readFilesAhead(
+      backup,
+      partitions.flatMap(({ shard }) => filesOf(shard)),
+    )
     const idle = new Set<ShardKey>()
     for (const partition of partitions) {
       let readBytes = 0

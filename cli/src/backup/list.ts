@@ -6,6 +6,7 @@ import {
   backupIds,
   chooseBackup,
   readBackup,
+  readManifestsAhead,
 } from '@quorate/backup/files/reader'
 import type { PointLog } from '@quorate/backup/journal/header'
 import { lastPointName, timeOfName } from '@quorate/backup/journal/names'
@@ -59,9 +60,9 @@ export function defineList(backup: CliCommand): void {
 function list(from: BackupFolder, options: ListOptions): void {
   // This fails if there is no backup, so that a mistyped path does not look like an empty list.
   chooseBackup(from)
-  const backups = backupIds(from).map((id) =>
-    describe(id, () => summaryOf(readBackup(from, id).manifest)),
-  )
+  const ids = backupIds(from)
+  readManifestsAhead(from, ids)
+  const backups = ids.map((id) => describe(id, () => summaryOf(readBackup(from, id).manifest)))
   const latest = lastPointName(from)
   if (latest !== undefined) {
     const point = describe(latest, () => pointSummaryOf(readPoint(from, latest)))
