@@ -16,6 +16,13 @@ test('the root manifest, which an install by address reads, asks for the librari
   expect(root.dependencies).toEqual(dependenciesOf([quorate, ...manifests]))
 })
 
+test('both manifests leave the AWS SDK optional, and accept the version that a project has already', () => {
+  for (const manifest of [root, quorate]) {
+    expect(manifest['peerDependencies']).toEqual({ '@aws-sdk/client-s3': '^3.0.0' })
+    expect(manifest['peerDependenciesMeta']).toEqual({ '@aws-sdk/client-s3': { optional: true } })
+  }
+})
+
 test('the root manifest offers what the package quorate offers', () => {
   expect([root['name'], root['version']]).toEqual([quorate['name'], quorate['version']])
   expect(Object.keys(root.exports)).toEqual(Object.keys(stagedManifest(quorate).exports))

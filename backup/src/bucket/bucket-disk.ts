@@ -13,6 +13,7 @@ import {
   folderOf,
   type OpenMode,
 } from '@quorate/node/storage/disk/disk'
+import { roughSizeText } from '@quorate/node/text/units'
 import type {
   BucketAccess,
   BucketError,
@@ -32,15 +33,13 @@ export interface BucketDiskOptions {
   readonly store: ObjectStore
   /** The URL of the backup directory, in the form that `parseBucketUrl` returns. */
   readonly folder: string
-  /** Called each time that a request has failed and will be retried, with the time since its first attempt. */
+  /** Called for each request that will be retried, and while `renameSync` waits for uploads. It gets the time waited so far. */
   waiting?: ((obstacle: string, waitedMs: number) => void) | undefined
-  /** Called about once a second while a blocking method waits for uploads. It counts all uploads of this disk. */
+  /** Called about once a second while `syncFolderSync` waits for uploads. It counts all uploads of this disk. */
   uploading?: ((doneBytes: number, totalBytes: number) => void) | undefined
 }
 
 const pageKeysMax = 1000
-/** A shorter wait for room in the spool is part of normal copying, whose own progress is shown. */
-const quietWaitMs = 2000
 
 export class BucketDisk implements Disk {
   readonly bucket: BucketAccess = {
@@ -128,7 +127,12 @@ export class BucketDisk implements Disk {
 
   renameSync(from: string, to: string): void {
     this.#upload(from, to)
-    this.#waitForUploads(() => this.#changes.hasRoom(), quietWaitMs)
+    const { store, waiting } = this.#options
+    const sinceMs = store.monotonicMs()
+    this.#changes.waitSync(() => this.#changes.hasRoom(), () => {
+      const obstacle = `${roughSizeText(this.#changes.pendingBytes)} must be uploaded before more is copied`
+      waiting?.(`${this.#requests.root}: ${obstacle}`, store.monotonicMs() - sinceMs)
+    })
   }
 
   rename(from: string, to: string, done: Done): void {
@@ -145,7 +149,10 @@ export class BucketDisk implements Disk {
   }
 
   syncFolderSync(_folder: string): void {
-    this.#waitForUploads(() => !this.#changes.has(), 0)
+    this.#changes.waitSync(() => !this.#changes.has(), () => {
+      const { uploadedBytes, pendingBytes } = this.#changes
+      if (pendingBytes > 0) this.#options.uploading?.(uploadedBytes, uploadedBytes + pendingBytes)
+    })
   }
 
   /** After a failure, another call tries the failed uploads again. */
@@ -166,16 +173,6 @@ export class BucketDisk implements Disk {
     for (const spool of this.#temporary.values()) spool.close()
     this.#temporary.clear()
     this.#changes.close()
-  }
-
-  #waitForUploads(isReady: () => boolean, quietMs: number): void {
-    const { store, uploading } = this.#options
-    const sinceMs = store.monotonicMs()
-    this.#changes.waitSync(isReady, () => {
-      const { uploadedBytes, pendingBytes } = this.#changes
-      if (pendingBytes > 0 && store.monotonicMs() - sinceMs >= quietMs)
-        uploading?.(uploadedBytes, uploadedBytes + pendingBytes)
-    })
   }
 
   #upload(from: string, to: string): boolean {

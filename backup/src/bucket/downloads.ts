@@ -161,6 +161,7 @@ export class OpenObject {
 
   close(): void {
     this.#drop(this.#stream.length)
+    release(this.#first.bytes)
   }
 
   /** Returns at least one byte from `position` on. `end` is the end of the read. */
@@ -186,7 +187,7 @@ export class OpenObject {
       part = requests.finish(piece.call)
     } catch (error) {
       // Another read makes a new request.
-      this.close()
+      this.#drop(this.#stream.length)
       throw error
     }
     if (part === undefined) throw new DiskError('ENOENT', path, 'no such object')
@@ -238,5 +239,13 @@ function heldBytesOf({ range, call: { outcome } }: Piece): number {
 }
 
 function abandon(pieces: readonly Piece[]): void {
-  for (const { call } of pieces) call.isAbandoned = true
+  for (const { call } of pieces) {
+    call.isAbandoned = true
+    if (call.outcome !== undefined && 'value' in call.outcome) release(call.outcome.value?.bytes)
+  }
+}
+
+/** Frees the memory of a piece at once. The garbage collector would let many times the budget pile up first. */
+function release(bytes: Uint8Array | undefined): void {
+  if (bytes !== undefined && bytes.byteLength > 0) (bytes.buffer as ArrayBuffer).transfer(0)
 }

@@ -16,6 +16,7 @@ export interface ObjectRange {
 }
 
 export interface ObjectPart {
+  /** The caller owns the whole buffer of these bytes. */
   readonly bytes: Uint8Array
   /** The size of the whole object. */
   readonly sizeBytes: number

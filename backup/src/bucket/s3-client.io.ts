@@ -11,6 +11,7 @@ import {
   PutObjectCommand,
   S3Client,
 } from '@aws-sdk/client-s3'
+import { countGarbage } from './collector.io.ts'
 import type { ObjectPage, ObjectPart, StoreOutcome } from './object-store.ts'
 import {
   invalidEndpoint,
@@ -171,6 +172,7 @@ export class S3Bucket {
     for await (const chunk of reply.Body as AsyncIterable<Uint8Array>) {
       bytes.set(chunk, filled)
       filled += chunk.byteLength
+      countGarbage(chunk.byteLength)
       progressed()
     }
     if (filled < wantedBytes)
@@ -239,5 +241,6 @@ async function* blocksOf(
       )
     progressed()
     yield block
+    countGarbage(block.byteLength)
   }
 }

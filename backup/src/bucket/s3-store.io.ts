@@ -3,6 +3,7 @@
 // request starts a new worker.
 import { extname } from 'node:path'
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads'
+import { countGarbage } from './collector.io.ts'
 import type { ObjectStore, SpoolFile, StoreOutcome, StoreRequest } from './object-store.ts'
 import {
   heartbeatMs,
@@ -123,6 +124,9 @@ export class S3Store implements ObjectStore {
     const done = this.#pending.get(report.id)
     this.#pending.delete(report.id)
     done?.(report.outcome)
+    // The reader copies these bytes into buffers of its own, which it soon drops.
+    const value = 'value' in report.outcome ? report.outcome.value : undefined
+    if (value !== undefined && 'bytes' in value) countGarbage(value.bytes.byteLength)
   }
 
   #lose(thread: Thread, why: string): void {

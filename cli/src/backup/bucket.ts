@@ -11,7 +11,7 @@ import { GuidedError } from '../common/errors.ts'
 import { printable } from '../common/text.ts'
 import { type ProgressBar, progressBar } from './progress.ts'
 
-/** A request that succeeds within this time of its first attempt is not mentioned. */
+/** A shorter wait is not mentioned. */
 const quietMs = 3000
 const repeatMs = 30_000
 /** The wait for smaller uploads, such as the catalog, is not worth a progress bar. */

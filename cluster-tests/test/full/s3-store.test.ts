@@ -7,11 +7,11 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
-import { s3Environment } from '../../../cluster-tests/test/support/s3-server.ts'
-import { testFolder } from '../../../cluster-tests/test/support/small-servers.ts'
-import { BucketDisk } from '../../src/bucket/bucket-disk.ts'
-import type { StoreOutcome, StoreRequest } from '../../src/bucket/object-store.ts'
-import { S3Store, type S3StoreOptions } from '../../src/bucket/s3-store.io.ts'
+import { s3Environment } from '../support/s3-server.ts'
+import { testFolder } from '../support/small-servers.ts'
+import { BucketDisk } from '@quorate/backup/bucket/bucket-disk'
+import type { StoreOutcome, StoreRequest } from '@quorate/backup/bucket/object-store'
+import { S3Store, type S3StoreOptions } from '@quorate/backup/bucket/s3-store.io'
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => unknown
 
