@@ -129,10 +129,13 @@ export class BucketDisk implements Disk {
     this.#upload(from, to)
     const { store, waiting } = this.#options
     const sinceMs = store.monotonicMs()
-    this.#changes.waitSync(() => this.#changes.hasRoom(), () => {
-      const obstacle = `${roughSizeText(this.#changes.pendingBytes)} must be uploaded before more is copied`
-      waiting?.(`${this.#requests.root}: ${obstacle}`, store.monotonicMs() - sinceMs)
-    })
+    this.#changes.waitSync(
+      () => this.#changes.hasRoom(),
+      () => {
+        const obstacle = `${roughSizeText(this.#changes.pendingBytes)} must be uploaded before more is copied`
+        waiting?.(`${this.#requests.root}: ${obstacle}`, store.monotonicMs() - sinceMs)
+      },
+    )
   }
 
   rename(from: string, to: string, done: Done): void {
@@ -149,10 +152,13 @@ export class BucketDisk implements Disk {
   }
 
   syncFolderSync(_folder: string): void {
-    this.#changes.waitSync(() => !this.#changes.has(), () => {
-      const { uploadedBytes, pendingBytes } = this.#changes
-      if (pendingBytes > 0) this.#options.uploading?.(uploadedBytes, uploadedBytes + pendingBytes)
-    })
+    this.#changes.waitSync(
+      () => !this.#changes.has(),
+      () => {
+        const { uploadedBytes, pendingBytes } = this.#changes
+        if (pendingBytes > 0) this.#options.uploading?.(uploadedBytes, uploadedBytes + pendingBytes)
+      },
+    )
   }
 
   /** After a failure, another call tries the failed uploads again. */

@@ -20,6 +20,8 @@ export interface S3StoreOptions {
   readonly idleMs?: number
   /** The worker's script, which tests replace. */
   readonly script?: URL
+  /** Called about once a second while the caller is blocked and no request has succeeded for a while. */
+  readonly stalled?: () => void
 }
 
 interface Thread {
@@ -30,6 +32,8 @@ interface Thread {
   missedBeats: number
 }
 
+/** A blocked caller counts as stalled after this long without a successful request. */
+const stallMs = 2000
 const workerScript = new URL(`./s3-worker.io${extname(import.meta.url)}`, import.meta.url)
 /** A small young generation makes the worker collect its network buffers often, which keeps the memory low. */
 const resourceLimits = { maxYoungGenerationSizeMb: 4 }
@@ -39,10 +43,12 @@ export class S3Store implements ObjectStore {
   readonly #pending = new Map<number, (outcome: StoreOutcome) => void>()
   #thread: Thread | undefined
   #lastId = 0
+  /** The time for which the caller has been blocked since the last request that succeeded. */
+  #blockedMs = 0
   #isClosed = false
 
   constructor(options: S3StoreOptions) {
-    this.#options = { idleMs: 20_000, script: workerScript, ...options }
+    this.#options = { idleMs: 20_000, script: workerScript, stalled: () => {}, ...options }
   }
 
   monotonicMs(): number {
@@ -67,8 +73,11 @@ export class S3Store implements ObjectStore {
     if (thread === undefined) throw new Error('there is no request to wait for')
     const seen = Atomics.load(thread.signals, 0)
     if (this.#receiveAll(thread)) return
+    if (this.#blockedMs >= stallMs) this.#options.stalled()
+    const sinceMs = this.monotonicMs()
     // Missed heartbeats are counted instead of time, because the whole process may have been suspended.
     const isSilent = Atomics.wait(thread.signals, 0, seen, heartbeatMs) === 'timed-out'
+    this.#blockedMs += this.monotonicMs() - sinceMs
     thread.missedBeats = isSilent ? thread.missedBeats + 1 : 0
     if (this.#receiveAll(thread) || thread.missedBeats * heartbeatMs <= this.#options.idleMs) return
     this.#lose(thread, 'it does not respond')
@@ -123,6 +132,7 @@ export class S3Store implements ObjectStore {
     }
     const done = this.#pending.get(report.id)
     this.#pending.delete(report.id)
+    if ('value' in report.outcome) this.#blockedMs = 0
     done?.(report.outcome)
     // The reader copies these bytes into buffers of its own, which it soon drops.
     const value = 'value' in report.outcome ? report.outcome.value : undefined

@@ -22,7 +22,7 @@ export async function withBucket<Result>(
   use: (from: BackupFolder) => Result | Promise<Result>,
 ): Promise<Result> {
   const bar = progressBar()
-  const store = new S3Store({ bucket })
+  const store = new S3Store({ bucket, stalled: letCtrlCEndProcess })
   const uploading = (doneBytes: number, totalBytes: number): void => {
     if (totalBytes >= shownBytesMin) bar.show('uploading', doneBytes, totalBytes)
   }
@@ -44,6 +44,19 @@ export async function withBucket<Result>(
 /** A bucket has no lock, because its writers and its pruning tolerate each other. */
 export function noLock(): BackupLock {
   return { name: randomBytes(8).toString('hex'), isHeld: () => true, release: () => {} }
+}
+
+/**
+ * Removes the handlers of Ctrl-C until the event loop runs again. They cannot run while the command is blocked, so the
+ * key would otherwise have no effect for up to a minute.
+ */
+function letCtrlCEndProcess(): void {
+  const handlers = process.rawListeners('SIGINT') as (() => void)[]
+  if (handlers.length === 0) return
+  process.removeAllListeners('SIGINT')
+  setTimeout(() => {
+    for (const handler of handlers) process.on('SIGINT', handler)
+  }, 0)
 }
 
 function obstacleNotes(bar: ProgressBar): (obstacle: string, waitedMs: number) => void {

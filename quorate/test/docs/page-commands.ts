@@ -21,6 +21,10 @@ const skipped = new Set(['node_modules', '.git', '.cache', '.pack', 'dist', 'pac
 export const elsewhere: readonly Row[] = [
   { lines: /^npx quorate dev --kafka$/, runBy: 'cli/test/full/process/dev.test.ts' },
   {
+    lines: /^npm install @aws-sdk/,
+    runBy: 'cluster-tests/test/long/process/installed.test.ts',
+  },
+  {
     lines: /docker compose /,
     pages: ['docs/start/installing.md', 'docs/operating/fabric.md'],
     runBy: 'cluster-tests/test/long/containers/compose.test.ts',

@@ -177,20 +177,20 @@ describe.each(s3ServerKinds)('%s', needs('s3-servers'), (kind) => {
   })
 })
 
-test('a command says that it waits for an unreachable server, and Ctrl-C ends it at once', async () => {
-  const endpoint = `http://127.0.0.1:${await freePort()}`
-  const env = {
-    ...process.env,
-    ...s3Environment(endpoint, { accessKeyId: 'a', secretAccessKey: 'b' }),
-  }
-  const child = spawn(
-    process.execPath,
-    [quorateScript, 'backup', 'create', 's3://acme/prod', '--server', '127.0.0.1:1'],
-    { env },
-  )
-  onTestFinished(() => void child.kill('SIGKILL'))
-  const [line] = await once(child.stderr, 'data')
-  expect(String(line)).toBe(`waiting: s3://acme: ${endpoint} refuses the connection\n`)
-  child.kill('SIGINT')
-  expect(await once(child, 'exit')).toEqual([null, 'SIGINT'])
-})
+test.concurrent.for([{ flags: [] }, { flags: ['--every', '5s'] }])(
+  'backup create $flags says that it waits for an unreachable server, and Ctrl-C ends it at once',
+  async ({ flags }, { onTestFinished }) => {
+    const endpoint = `http://127.0.0.1:${await freePort()}`
+    const env = {
+      ...process.env,
+      ...s3Environment(endpoint, { accessKeyId: 'a', secretAccessKey: 'b' }),
+    }
+    const words = ['backup', 'create', 's3://acme/prod', '--server', '127.0.0.1:1', ...flags]
+    const child = spawn(process.execPath, [quorateScript, ...words], { env })
+    onTestFinished(() => void child.kill('SIGKILL'))
+    const [line] = await once(child.stderr, 'data')
+    expect(String(line)).toBe(`waiting: s3://acme: ${endpoint} refuses the connection\n`)
+    child.kill('SIGINT')
+    expect(await once(child, 'exit')).toEqual([null, 'SIGINT'])
+  },
+)

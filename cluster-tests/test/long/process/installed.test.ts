@@ -88,25 +88,32 @@ test('a CommonJS project on Node 20 compiles, runs the test of the tutorial and 
   expect(await shell(project, '! npx quorate --version 2>&1')).toContain(remedy)
 })
 
-test('only a bucket needs the AWS SDK, and the command says how to install it', needs('s3-servers'), async () => {
-  await using server = await startS3Server('rclone')
-  const project = join(folder, 'buckets')
-  mkdirSync(project)
-  writeFileSync(join(project, 'package.json'), '{}\n')
-  await shell(project, `npm install '${join(tarballs, tarball)}'`)
-  expect(readdirSync(join(project, 'node_modules'))).not.toContain('@aws-sdk')
-  const list = async (given: string): Promise<string> => {
-    const words = [join(project, 'node_modules/.bin/quorate'), 'backup', 'ls', given]
-    return (await runCommand(process.execPath, words, { environment: server.environment })).stderr
-  }
-  const url = `s3://${server.bucket}/prod`
-  const remedy = block('docs/reference/buckets.md', 'npm install').trim()
-  expect(await list(project)).toMatch(/^QUORATE_BACKUP_NOT_FOUND/)
-  expect(await list(url)).toContain(remedy)
+test(
+  'only a bucket needs the AWS SDK, and the command says how to install it',
+  needs('s3-servers'),
+  async () => {
+    await using server = await startS3Server('rclone')
+    const project = join(folder, 'buckets')
+    mkdirSync(project)
+    writeFileSync(join(project, 'package.json'), '{}\n')
+    await shell(project, `npm install '${join(tarballs, tarball)}'`)
+    expect(readdirSync(join(project, 'node_modules'))).not.toContain('@aws-sdk')
+    const list = async (given: string): Promise<string> => {
+      const words = [join(project, 'node_modules/.bin/quorate'), 'backup', 'ls', given]
+      return (await runCommand(process.execPath, words, { environment: server.environment })).stderr
+    }
+    const url = `s3://${server.bucket}/prod`
+    const remedy = block('docs/reference/buckets.md', 'npm install').trim()
+    expect(await list(project)).toMatch(/^QUORATE_BACKUP_NOT_FOUND/)
+    expect(await list(url)).toContain(remedy)
 
-  await shell(project, `${remedy}@${JSON.parse(read('package.json')).devDependencies['@aws-sdk/client-s3']}`)
-  expect(await list(url)).toMatch(/^QUORATE_BACKUP_NOT_FOUND.* s3:.* does not exist/)
-})
+    await shell(
+      project,
+      `${remedy}@${JSON.parse(read('package.json')).devDependencies['@aws-sdk/client-s3']}`,
+    )
+    expect(await list(url)).toMatch(/^QUORATE_BACKUP_NOT_FOUND.* s3:.* does not exist/)
+  },
+)
 
 describe(installing, needs('switch-user'), () => {
   const step = (words: string): string => block(installing, words)

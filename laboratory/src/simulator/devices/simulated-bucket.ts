@@ -150,7 +150,12 @@ export class SimulatedBucket {
     const bytes = this.objects.get(request.key)?.bytes
     if (request.kind !== 'get' || bytes === undefined) return { value: undefined }
     const { length, start = Math.max(0, bytes.byteLength - length) } = request.range
-    return { value: { bytes: new Uint8Array(bytes.subarray(start, start + length)), sizeBytes: bytes.byteLength } }
+    return {
+      value: {
+        bytes: new Uint8Array(bytes.subarray(start, start + length)),
+        sizeBytes: bytes.byteLength,
+      },
+    }
   }
 
   /** A token names the order of its listing and the last key, so a key that exists throughout is listed exactly once. */
