@@ -1,7 +1,8 @@
 // The journal under faults that last: it must go on afterwards, fall silent, or exit, but never report a lost point.
 import { SimulatedBucket } from '@quorate/laboratory/simulator/devices/simulated-bucket'
 import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { CancellableScope } from '@quorate/node/scheduling/cancellable-scope'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import type { TestClient } from '../../node/test/node/client.ts'
 import { TestCluster } from '../../node/test/node/cluster.ts'
 import { BackupSchedule } from '../src/continuous/backup-schedule.ts'
@@ -34,6 +35,27 @@ const requests = (verb: string): number => gate.seen.filter((each) => each.verb 
 const recordsIn = (from: BackupFolder): number | undefined =>
   verifiedPoint(cluster, from).manifest.shards.find(({ topic }) => topic === 'orders')?.end
     .endOffset
+
+test('a round leaves no task or timer behind', () => {
+  const { whenCancelled } = CancellableScope.prototype
+  const open = new Set<() => void>()
+  const spy = vi.spyOn(CancellableScope.prototype, 'whenCancelled')
+  onTestFinished(() => spy.mockRestore())
+  spy.mockImplementation(function (this: CancellableScope, run) {
+    const forget = whenCancelled.call(this, run)
+    open.add(forget)
+    return () => {
+      open.delete(forget)
+      forget()
+    }
+  })
+  const journal = startJournal(cluster)
+  const [early, late] = [10, 110].map((rounds) => {
+    cluster.until('the rounds have ended', () => journal.rounds === rounds, 200_000)
+    return open.size
+  })
+  expect(late).toBe(early)
+})
 
 test('the command fails after five minutes if its disk hangs', () => {
   const journal = startJournal(cluster, { disk: device.process() })

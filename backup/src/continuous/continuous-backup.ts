@@ -2,7 +2,7 @@
 // tells the cluster once a minute how far it has got. It gives up if it makes no progress for five minutes, so that
 // whatever supervises the command notices.
 import { CancellableScope, type ScopeOwner } from '@quorate/node/scheduling/cancellable-scope'
-import { race, resultOf, sleep, type Task, waitFor } from '@quorate/node/scheduling/task'
+import { resultOf, sleep, type Task, waitFor } from '@quorate/node/scheduling/task'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { backupTimeLevel } from '@quorate/protocol/private'
 import { bucketOf } from '../files/bucket-access.ts'
@@ -242,10 +242,11 @@ class ContinuousBackup implements RunningJournal {
   *#sleepUntil(atMs: number): Task {
     const delayMs = Math.ceil(atMs - this.#run.monotonicMs())
     if (this.#isFinishing || delayMs <= 0) return
-    const woken = waitFor((resume) => {
+    // A race of two tasks would leave its loser waiting in the scope for ever.
+    yield* waitFor((resume) => {
       this.#wake = resume
+      this.#run.after(delayMs, resume)
     })
-    yield* race<unknown>(woken, sleep(delayMs))
     this.#wake = undefined
     this.#activeAtMs = this.#run.monotonicMs()
   }
