@@ -50,8 +50,9 @@ const problems = () => verifyPoint(journal, lastPointName(journal)!, scratchOf(c
 const timeOf = (name: string): string => new Date(timeOfName(name)).toISOString()
 
 function withHeader(name: string, fields: object): Uint8Array {
-  const body = bytesOf(name).subarray(0, -readHeaderBytes(journal, name).byteLength)
   const { sha256: _, ...header } = readHeader(journal, name)
+  const bodyBytes = header.sections.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  const body = bytesOf(name).subarray(0, bodyBytes)
   return Buffer.concat([body, encodeHeader({ ...header, ...fields })])
 }
 
@@ -90,6 +91,17 @@ test('a missing object at the chosen time is an error, and no earlier point is c
     `${middle} is missing; the last restore point before it is ${timeOf(first)}`,
   )
   expect(choosePoint(journal, { atMs: timeOfName(first) }).journal?.name).toBe(first)
+})
+
+test('the header that a reader of the chain fetches does not grow with the idle partitions', () => {
+  const cut = readHeader(journal, middle).cut!
+  const idle = Array.from({ length: 10_000 }, (_, partition) => ({
+    shard: { topicId: 999, partition },
+    end: { ...cut.logs[0]!.end, index: partition },
+  }))
+  change(middle, withHeader(middle, { cut: { ...cut, logs: [...cut.logs, ...idle] } }))
+  expect(readHeaderBytes(journal, middle).byteLength).toBeLessThan(1000)
+  expect(readPoint(journal, middle).logs).toHaveLength(cut.logs.length + idle.length)
 })
 
 test('an object of a newer feature level is refused as such', () => {

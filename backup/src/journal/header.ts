@@ -62,8 +62,14 @@ export interface ObjectHeader {
 }
 
 export interface HashedHeader extends ObjectHeader {
-  /** The SHA-256 of the header. It identifies the whole object, because the header has the hash of the body. */
+  /** The SHA-256 of the header. It identifies the whole object, because the header has the other hashes. */
   readonly sha256: string
+}
+
+/** A header without its cut. A cut lists every log, so a reader that only follows the chain leaves it unread. */
+export interface StoredHeader extends Omit<HashedHeader, 'cut'> {
+  /** The hash and the size of the encoded cut, which lies between the body and the header. */
+  readonly storedCut: DataFile | undefined
 }
 
 /** Readers fetch this much of an object's end at first. It usually includes the header and the metadata's entries. */
@@ -96,22 +102,19 @@ const headerSchema = s.inline({
   /** A row has the position of the section's range in `ranges`, or -1, and its size. */
   sections: s.list(s.tuple(s.integer, s.count)),
   bodySha256: s.hex(64),
-  cut: s.optional(
-    s.inline({
-      timeMs: s.count,
-      level: s.positive,
-      plan: s.verbatim(s.inline({ clusterId: s.text, nodes: s.anything })),
-      topics: s.list(
-        s.inline({ topicId: s.count, topic: s.optional(s.text), ends: s.list(markSchema) }),
-      ),
-    }),
-  ),
+  cut: s.optional(s.tuple(s.hex(64), s.count)),
 })
-type HeaderFields = ValueOf<typeof headerSchema>
+const cutSchema = s.inline({
+  timeMs: s.count,
+  level: s.positive,
+  plan: s.verbatim(s.inline({ clusterId: s.text, nodes: s.anything })),
+  topics: s.list(s.inline({ topicId: s.count, topic: s.optional(s.text), ends: s.list(markSchema) })),
+})
 
 /** Returns the bytes that follow the body. The logs of the cut must list each topic's partitions in order. */
 export function encodeHeader({ ranges, sections, cut, ...rest }: ObjectHeader): Uint8Array {
   const positions = new Map<LogRange | undefined, number>(ranges.map((range, at) => [range, at]))
+  const cutBytes = cut === undefined ? new Uint8Array() : encodeCut(cut)
   const fields = {
     ...rest,
     ranges: ranges.map(({ shard, before, state, last }) => ({
@@ -121,14 +124,7 @@ export function encodeHeader({ ranges, sections, cut, ...rest }: ObjectHeader): 
       last: markRow(last),
     })),
     sections: sections.map(({ range, sizeBytes }) => [positions.get(range) ?? -1, sizeBytes]),
-    cut: cut && {
-      timeMs: cut.timeMs,
-      level: cut.level,
-      plan: publicPlanOf(cut.plan),
-      topics: [...Map.groupBy(cut.logs, ({ shard }) => shard.topicId)].map(([topicId, logs]) => {
-        return { topicId, topic: logs[0]?.topic, ends: logs.map(({ end }) => markRow(end)) }
-      }),
-    },
+    cut: cut && [sha256Of(cutBytes), cutBytes.byteLength],
   }
   const compressed = deflateRawSync(JSON.stringify(fields), { level: 1 })
   const bytes = new Uint8Array(compressed.byteLength + endBytes)
@@ -139,33 +135,72 @@ export function encodeHeader({ ranges, sections, cut, ...rest }: ObjectHeader): 
   end.setUint32(8, magic)
   const hash = createHash('sha256').update(bytes.subarray(0, -hashBytes))
   bytes.set(hash.digest(), bytes.byteLength - hashBytes)
-  return bytes
+  return Buffer.concat([cutBytes, bytes])
 }
 
-/** Reads the header of an object. Throws QUORATE_BACKUP_DAMAGED or QUORATE_FORMAT_VERSION, and names the object. */
+function encodeCut({ timeMs, level, plan, logs }: PointCut): Uint8Array {
+  const topics = [...Map.groupBy(logs, ({ shard }) => shard.topicId)].map(([topicId, own]) => {
+    return { topicId, topic: own[0]?.topic, ends: own.map(({ end }) => markRow(end)) }
+  })
+  const fields = { timeMs, level, plan: publicPlanOf(plan), topics }
+  return deflateRawSync(JSON.stringify(fields), { level: 1 })
+}
+
+/** Reads the header and the cut of an object. Throws QUORATE_BACKUP_DAMAGED or QUORATE_FORMAT_VERSION, and names the object. */
 export function readHeader(from: BackupFolder, name: string): HashedHeader {
-  return decodeHeader(readHeaderBytes(from, name), objectPath(from, name))
+  return withObject(from, name, (file, path) => {
+    const stored = decodeHeader(headerBytesOf(file, path), path)
+    const { storedCut: _, ...header } = stored
+    const bytes = readCutBytes(file, stored, path)
+    return { ...header, cut: bytes && parsing(path, () => cutOf(bytes, header.clusterId, path)) }
+  })
 }
 
-/** Reads the bytes that follow the body of an object, and does not verify them. */
+/** Reads the header of an object without its cut, and does not verify it. */
 export function readHeaderBytes(from: BackupFolder, name: string): Uint8Array {
+  return withObject(from, name, headerBytesOf)
+}
+
+/** Reads and verifies the encoded cut of an object, if it has one. */
+export function readCutBytes(
+  file: DiskFile,
+  { sections, storedCut }: StoredHeader,
+  path: string,
+): Uint8Array | undefined {
+  if (storedCut === undefined) return undefined
+  const bytes = new Uint8Array(storedCut.sizeBytes)
+  const bodyBytes = sections.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  reading(path, () => file.readSync(bytes, bodyBytes))
+  if (sha256Of(bytes) === storedCut.sha256) return bytes
+  throw new DamagedFileError(path, 'has a cut that does not match its SHA-256')
+}
+
+function withObject<Result>(
+  from: BackupFolder,
+  name: string,
+  read: (file: DiskFile, path: string) => Result,
+): Result {
   const path = objectPath(from, name)
   return reading(path, () => {
     const file = from.disk.openSync(path, 'read')
     try {
-      const sizeBytes = file.sizeSync()
-      const tail = readEnd(file, sizeBytes, Math.min(sizeBytes, tailBytes))
-      const end = viewOf(tail.subarray(-endBytes))
-      const isObject = sizeBytes >= endBytes && end.getUint32(8) === magic
-      const headerBytes = isObject ? end.getUint32(0) + endBytes : Number.POSITIVE_INFINITY
-      if (headerBytes > sizeBytes)
-        throw new DamagedFileError(path, 'is truncated, or is another kind of file')
-      if (headerBytes > tail.byteLength) return readEnd(file, sizeBytes, headerBytes)
-      return tail.subarray(-headerBytes)
+      return read(file, path)
     } finally {
       file.close()
     }
   })
+}
+
+function headerBytesOf(file: DiskFile, path: string): Uint8Array {
+  const sizeBytes = file.sizeSync()
+  const tail = readEnd(file, sizeBytes, Math.min(sizeBytes, tailBytes))
+  const end = viewOf(tail.subarray(-endBytes))
+  const isObject = sizeBytes >= endBytes && end.getUint32(8) === magic
+  const headerBytes = isObject ? end.getUint32(0) + endBytes : Number.POSITIVE_INFINITY
+  if (headerBytes > sizeBytes)
+    throw new DamagedFileError(path, 'is truncated, or is another kind of file')
+  if (headerBytes > tail.byteLength) return readEnd(file, sizeBytes, headerBytes)
+  return tail.subarray(-headerBytes)
 }
 
 function readEnd(file: DiskFile, sizeBytes: number, wantedBytes: number): Uint8Array {
@@ -175,29 +210,38 @@ function readEnd(file: DiskFile, sizeBytes: number, wantedBytes: number): Uint8A
 }
 
 /** Verifies and decodes the result of `readHeaderBytes`. */
-export function decodeHeader(bytes: Uint8Array, path: string): HashedHeader {
+export function decodeHeader(bytes: Uint8Array, path: string): StoredHeader {
   const hash = createHash('sha256').update(bytes.subarray(0, -hashBytes)).digest()
   if (!hash.equals(bytes.subarray(-hashBytes)))
     throw new DamagedFileError(path, 'has a header that does not match its SHA-256')
   const version = viewOf(bytes.subarray(-endBytes)).getUint32(4)
   if (version > formatVersion) throw newerFormat(path, `journal format ${version}`, formatVersion)
-  try {
-    const json = inflateRawSync(bytes.subarray(0, -endBytes), { maxOutputLength: jsonBytesMax })
-    const parsed = JSON.parse(json.toString())
-    const level = levelIn(parsed?.cut?.level)
-    if (level !== undefined && level > latestLevel)
-      throw newerFormat(path, `feature level ${level}`, latestLevel)
-    const fields = readValue(headerSchema, parsed)
+  return parsing(path, () => {
+    const fields = readValue(headerSchema, inflated(bytes.subarray(0, -endBytes)))
     if (fields instanceof Mismatch) throw new Error(fields.describe())
     if (!path.endsWith(`/${fields.name}`)) throw new Error(`it belongs to ${fields.name}`)
-    return { ...headerOf(fields), sha256: hash.toString('hex') }
+    return headerOf(fields, hash.toString('hex'))
+  })
+}
+
+function parsing<Result>(path: string, parse: () => Result): Result {
+  try {
+    return parse()
   } catch (cause) {
     if (cause instanceof QuorateError && cause.code === 'QUORATE_FORMAT_VERSION') throw cause
     throw new DamagedFileError(path, `has an invalid header: ${(cause as Error).message}`)
   }
 }
 
-function headerOf({ cut, ...fields }: HeaderFields): ObjectHeader {
+function inflated(bytes: Uint8Array): { readonly level?: unknown } | null {
+  return JSON.parse(inflateRawSync(bytes, { maxOutputLength: jsonBytesMax }).toString())
+}
+
+function sha256Of(bytes: Uint8Array): string {
+  return createHash('sha256').update(bytes).digest('hex')
+}
+
+function headerOf({ cut, ...fields }: ValueOf<typeof headerSchema>, sha256: string): StoredHeader {
   const { name, previous } = fields
   // Names that decrease along a chain guarantee that following it ends.
   if (previous !== undefined && previous >= name) throw new Error('it follows a later object')
@@ -209,10 +253,18 @@ function headerOf({ cut, ...fields }: HeaderFields): ObjectHeader {
     last: markOf(last),
   }))
   const sections = fields.sections.map(([at, sizeBytes]) => ({ range: ranges[at], sizeBytes }))
-  return { ...fields, ranges, sections, cut: cut && cutOf(cut, fields.clusterId) }
+  const storedCut = cut && { sha256: cut[0], sizeBytes: cut[1] }
+  return { ...fields, ranges, sections, storedCut, sha256 }
 }
 
-function cutOf({ topics, ...cut }: NonNullable<HeaderFields['cut']>, clusterId: string): PointCut {
+function cutOf(bytes: Uint8Array, clusterId: string, path: string): PointCut {
+  const parsed = inflated(bytes)
+  const level = levelIn(parsed?.level)
+  if (level !== undefined && level > latestLevel)
+    throw newerFormat(path, `feature level ${level}`, latestLevel)
+  const fields = readValue(cutSchema, parsed)
+  if (fields instanceof Mismatch) throw new Error(fields.describe())
+  const { topics, ...cut } = fields
   if (cut.plan.clusterId !== clusterId) throw new Error('its plan is that of another cluster')
   parsePublicFields({ nodes: cut.plan.nodes })
   const logs = topics.flatMap(({ topicId, topic, ends }) =>

@@ -10,7 +10,7 @@ import { orDamage } from '../files/catalog.ts'
 import { type BackupFolder, DamagedFileError, dataName, reading, writing } from '../files/layout.ts'
 import { type BackupShard, isSameMark } from '../files/manifest.ts'
 import { type Backup, namesIn } from '../files/reader.ts'
-import { decodeHeader, type ObjectHeader, readHeaderBytes, tailBytes } from './header.ts'
+import { decodeHeader, readCutBytes, readHeaderBytes, type StoredHeader, tailBytes } from './header.ts'
 import { hourOf, namesOfHour, objectPath } from './names.ts'
 import { type JournalPoint, type RestorePoint, withEarlierPoint } from './points.ts'
 import { type LogPrefix, UnpackedLog } from './unpacked-log.ts'
@@ -178,7 +178,7 @@ class Unpacking {
     bucket.readAhead(names.reverse().map((name) => ({ path: objectPath(from, name), tailBytes })))
   }
 
-  #readHeader(name: string, path: string): { bytes: Uint8Array; header: ObjectHeader } {
+  #readHeader(name: string, path: string): { bytes: Uint8Array; header: StoredHeader } {
     const bytes = readHeaderBytes(this.#from, name)
     const header = decodeHeader(bytes, path)
     if (header.clusterId !== this.#point.clusterId)
@@ -186,7 +186,8 @@ class Unpacking {
     return { bytes, header }
   }
 
-  #readBody({ name, ranges, sections, bodySha256 }: ObjectHeader, path: string): void {
+  #readBody(header: StoredHeader, path: string): void {
+    const { name, ranges, sections, bodySha256 } = header
     const logs = new Map(
       ranges.flatMap((range) => {
         const key = shardKey(range.shard)
@@ -211,6 +212,7 @@ class Unpacking {
         }
         position += sizeBytes
       }
+      if (hash !== undefined) readCutBytes(file, header, path)
     } finally {
       file.close()
     }
