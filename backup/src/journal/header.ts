@@ -108,7 +108,9 @@ const cutSchema = s.inline({
   timeMs: s.count,
   level: s.positive,
   plan: s.verbatim(s.inline({ clusterId: s.text, nodes: s.anything })),
-  topics: s.list(s.inline({ topicId: s.count, topic: s.optional(s.text), ends: s.list(markSchema) })),
+  topics: s.list(
+    s.inline({ topicId: s.count, topic: s.optional(s.text), ends: s.list(markSchema) }),
+  ),
 })
 
 /** Returns the bytes that follow the body. The logs of the cut must list each topic's partitions in order. */

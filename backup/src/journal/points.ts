@@ -190,6 +190,17 @@ export function baseOf(from: BackupFolder, point: JournalPoint): Backup {
   throw damage ?? new QuorateError('QUORATE_BACKUP_NOT_FOUND', detail)
 }
 
+/** Returns true if `--keep` has removed the backup that a point needs. Pruning always leaves the newest object. */
+export function hasExpired(from: BackupFolder, name: string): boolean {
+  try {
+    baseOf(from, readPoint(from, name))
+    return false
+  } catch (error) {
+    // Whoever reads the point meets any other error again, and reports it.
+    return error instanceof QuorateError && error.code === 'QUORATE_BACKUP_NOT_FOUND'
+  }
+}
+
 function nothingAt(from: BackupFolder, atMs: number): QuorateError {
   // This throws the better error if there is no backup at all.
   chooseBackup(from)

@@ -10,7 +10,13 @@ import { orDamage } from '../files/catalog.ts'
 import { type BackupFolder, DamagedFileError, dataName, reading, writing } from '../files/layout.ts'
 import { type BackupShard, isSameMark } from '../files/manifest.ts'
 import { type Backup, namesIn } from '../files/reader.ts'
-import { decodeHeader, readCutBytes, readHeaderBytes, type StoredHeader, tailBytes } from './header.ts'
+import {
+  decodeHeader,
+  readCutBytes,
+  readHeaderBytes,
+  type StoredHeader,
+  tailBytes,
+} from './header.ts'
 import { hourOf, namesOfHour, objectPath } from './names.ts'
 import { type JournalPoint, type RestorePoint, withEarlierPoint } from './points.ts'
 import { type LogPrefix, UnpackedLog } from './unpacked-log.ts'

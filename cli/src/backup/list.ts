@@ -10,7 +10,7 @@ import {
 } from '@quorate/backup/files/reader'
 import type { PointLog } from '@quorate/backup/journal/header'
 import { lastPointName, timeOfName } from '@quorate/backup/journal/names'
-import { type JournalPoint, readPoint } from '@quorate/backup/journal/points'
+import { hasExpired, type JournalPoint, readPoint } from '@quorate/backup/journal/points'
 import { roughSizeText } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
 import { kafkaTopicName } from '@quorate/protocol/private'
@@ -64,7 +64,7 @@ function list(from: BackupFolder, options: ListOptions): void {
   readManifestsAhead(from, ids)
   const backups = ids.map((id) => describe(id, () => summaryOf(readBackup(from, id).manifest)))
   const latest = lastPointName(from)
-  if (latest !== undefined) {
+  if (latest !== undefined && !hasExpired(from, latest)) {
     const point = describe(latest, () => pointSummaryOf(readPoint(from, latest)))
     const later = backups.findIndex(
       (each) => 'time' in each && 'time' in point && each.time > point.time,

@@ -6,7 +6,7 @@ import { timeOfBackupId } from '@quorate/backup/files/layout'
 import { sizeOf } from '@quorate/backup/files/manifest'
 import { type BackupFolder, backupIds, chooseBackup } from '@quorate/backup/files/reader'
 import { isObjectName, lastPointName, timeOfName } from '@quorate/backup/journal/names'
-import { choosePoint, type PointChoice } from '@quorate/backup/journal/points'
+import { choosePoint, hasExpired, type PointChoice } from '@quorate/backup/journal/points'
 import { reportIn, type SalvageReport } from '@quorate/backup/replay/report'
 import type { BackupProblem } from '@quorate/backup/replay/verify'
 import { counted, roughSizeText } from '@quorate/node/text/units'
@@ -68,7 +68,10 @@ function chosenIds(from: BackupFolder, choice: PointChoice, isAll: boolean): str
     // The last point before each backup needs all of the journal since the previous backup.
     const ids = backupIds(from)
     const ends = [...ids.slice(1).map((id) => timeOfBackupId(id) - 1), Number.POSITIVE_INFINITY]
-    return [...new Set(ids.flatMap((id, at) => [id, lastPointName(from, ends[at]) ?? id]))]
+    const all = new Set(ids.flatMap((id, at) => [id, lastPointName(from, ends[at]) ?? id]))
+    const oldest = [...all].find(isObjectName)
+    if (oldest !== undefined && hasExpired(from, oldest)) all.delete(oldest)
+    return [...all]
   }
   const { backupId, atMs } = choice
   if (backupId !== undefined)

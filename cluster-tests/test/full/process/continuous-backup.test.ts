@@ -99,6 +99,22 @@ test('a deleted topic is restored with --at, from a journal that was killed and 
   })
 })
 
+test('a point whose backup has been pruned is neither listed nor verified', async () => {
+  const cluster = await plannedCluster({ nodes: 1 })
+  const folder = join(cluster.folder, 'backup')
+  const words = [folder, '--server', cluster.node('n1').address]
+  const journal = startJournal(...words, '--every', '1s')
+  await journal.says('the newest restore point is')
+  const client = await cluster.connect()
+  await client.admin.createTopic('orders')
+  expect(await journal.end('SIGTERM')).toBe(0)
+  await client.producer().send(orders, 'after the journal')
+  expect((await quorate('backup', 'create', ...words, '--keep', '1')).exitCode).toBe(0)
+  expect(await quorate('backup', 'verify', folder, '--all')).toMatchObject({ exitCode: 0 })
+  const listed = JSON.parse((await quorate('backup', 'ls', folder, '-o', 'json')).stdout)
+  expect(listed).toMatchObject([{ kind: 'consistent' }])
+})
+
 test.each([
   ['SIGKILL', null],
   ['SIGTERM', 1],
