@@ -67,7 +67,7 @@ export interface HashedHeader extends ObjectHeader {
 }
 
 /** A header without its cut. A cut lists every log, so a reader that only follows the chain leaves it unread. */
-export interface StoredHeader extends Omit<HashedHeader, 'cut'> {
+export interface ChainHeader extends Omit<HashedHeader, 'cut'> {
   /** The hash and the size of the encoded cut, which lies between the body and the header. */
   readonly storedCut: DataFile | undefined
 }
@@ -129,7 +129,9 @@ export function encodeHeader({ ranges, sections, cut, ...rest }: ObjectHeader): 
     cut: cut && [sha256Of(cutBytes), cutBytes.byteLength],
   }
   const compressed = deflateRawSync(JSON.stringify(fields), { level: 1 })
-  const bytes = new Uint8Array(compressed.byteLength + endBytes)
+  const all = new Uint8Array(cutBytes.byteLength + compressed.byteLength + endBytes)
+  all.set(cutBytes)
+  const bytes = all.subarray(cutBytes.byteLength)
   bytes.set(compressed)
   const end = viewOf(bytes.subarray(compressed.byteLength))
   end.setUint32(0, compressed.byteLength)
@@ -137,7 +139,7 @@ export function encodeHeader({ ranges, sections, cut, ...rest }: ObjectHeader): 
   end.setUint32(8, magic)
   const hash = createHash('sha256').update(bytes.subarray(0, -hashBytes))
   bytes.set(hash.digest(), bytes.byteLength - hashBytes)
-  return Buffer.concat([cutBytes, bytes])
+  return all
 }
 
 function encodeCut({ timeMs, level, plan, logs }: PointCut): Uint8Array {
@@ -166,7 +168,7 @@ export function readHeaderBytes(from: BackupFolder, name: string): Uint8Array {
 /** Reads and verifies the encoded cut of an object, if it has one. */
 export function readCutBytes(
   file: DiskFile,
-  { sections, storedCut }: StoredHeader,
+  { sections, storedCut }: ChainHeader,
   path: string,
 ): Uint8Array | undefined {
   if (storedCut === undefined) return undefined
@@ -212,7 +214,7 @@ function readEnd(file: DiskFile, sizeBytes: number, wantedBytes: number): Uint8A
 }
 
 /** Verifies and decodes the result of `readHeaderBytes`. */
-export function decodeHeader(bytes: Uint8Array, path: string): StoredHeader {
+export function decodeHeader(bytes: Uint8Array, path: string): ChainHeader {
   const hash = createHash('sha256').update(bytes.subarray(0, -hashBytes)).digest()
   if (!hash.equals(bytes.subarray(-hashBytes)))
     throw new DamagedFileError(path, 'has a header that does not match its SHA-256')
@@ -243,7 +245,7 @@ function sha256Of(bytes: Uint8Array): string {
   return createHash('sha256').update(bytes).digest('hex')
 }
 
-function headerOf({ cut, ...fields }: ValueOf<typeof headerSchema>, sha256: string): StoredHeader {
+function headerOf({ cut, ...fields }: ValueOf<typeof headerSchema>, sha256: string): ChainHeader {
   const { name, previous } = fields
   // Names that decrease along a chain guarantee that following it ends.
   if (previous !== undefined && previous >= name) throw new Error('it follows a later object')

@@ -11,10 +11,10 @@ import { type BackupFolder, DamagedFileError, dataName, reading, writing } from 
 import { type BackupShard, isSameMark } from '../files/manifest.ts'
 import { type Backup, namesIn } from '../files/reader.ts'
 import {
+  type ChainHeader,
   decodeHeader,
   readCutBytes,
   readHeaderBytes,
-  type StoredHeader,
   tailBytes,
 } from './header.ts'
 import { hourOf, namesOfHour, objectPath } from './names.ts'
@@ -184,7 +184,7 @@ class Unpacking {
     bucket.readAhead(names.reverse().map((name) => ({ path: objectPath(from, name), tailBytes })))
   }
 
-  #readHeader(name: string, path: string): { bytes: Uint8Array; header: StoredHeader } {
+  #readHeader(name: string, path: string): { bytes: Uint8Array; header: ChainHeader } {
     const bytes = readHeaderBytes(this.#from, name)
     const header = decodeHeader(bytes, path)
     if (header.clusterId !== this.#point.clusterId)
@@ -192,7 +192,7 @@ class Unpacking {
     return { bytes, header }
   }
 
-  #readBody(header: StoredHeader, path: string): void {
+  #readBody(header: ChainHeader, path: string): void {
     const { name, ranges, sections, bodySha256 } = header
     const logs = new Map(
       ranges.flatMap((range) => {
