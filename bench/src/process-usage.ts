@@ -1,5 +1,6 @@
 // Measures the CPU time and the memory of processes and their children, and pauses them. It needs Linux.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { constants, setPriority } from 'node:os'
 import type { LocalNode } from '@quorate/cluster-tests'
 
 /** The unit of the CPU times in /proc. */
@@ -39,9 +40,24 @@ export function peakResidentBytes(pids: readonly number[]): () => number {
   for (const pid of withChildren(pids)) {
     unlessEnded(() => writeFileSync(`/proc/${pid}/clear_refs`, '5'))
   }
-  const peakOf = (pid: number): number =>
-    1024 * Number(/^VmHWM:\s+(\d+)/m.exec(read(`${pid}/status`))?.[1] ?? 0)
-  return () => Math.max(...withChildren(pids).map(peakOf))
+  return () => Math.max(...peaksWithChildren(pids))
+}
+
+/** Returns the peak resident memory of each process, followed by that of each of their running children. */
+export function peaksWithChildren(pids: readonly number[]): number[] {
+  return withChildren(pids).map(
+    (pid) => 1024 * Number(/^VmHWM:\s+(\d+)/m.exec(read(`${pid}/status`))?.[1] ?? 0),
+  )
+}
+
+/**
+ * Gives a process the lowest scheduling priority. It must have been spawned with `detached`, because Linux may share the
+ * cores between sessions first, and the priority of its whole session is therefore lowered too.
+ */
+export function lowerPriority(pid: number): void {
+  for (const thread of readdirSync(`/proc/${pid}/task`))
+    unlessEnded(() => setPriority(Number(thread), constants.priority.PRIORITY_LOW))
+  unlessEnded(() => writeFileSync(`/proc/${pid}/autogroup`, `${constants.priority.PRIORITY_LOW}`))
 }
 
 /** What the kernel has counted for a process since its start. */

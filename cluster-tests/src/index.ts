@@ -21,5 +21,6 @@ export {
 export { memoryArguments, memoryInUse } from './process/node-usage.ts'
 export { pythonCommand, pythonPackage } from './process/python.ts'
 export { RawConnection, type RawLogin } from './process/raw-connection.ts'
+export { areS3ServersInstalled, type S3Server, startS3Server } from './process/s3-server.ts'
 export { killServers, startServer } from './process/servers.ts'
 export { isNatsServerInstalled, natsServerCommand } from './stock-clients/nats-server.ts'

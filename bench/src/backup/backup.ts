@@ -1,8 +1,9 @@
-// The backup benchmark. Its part `load` measures what a backup costs producers, and its part `size` measures the rates
-// and the memory of the commands.
+// The backup benchmark. Its part `load` measures what a backup costs producers, `continuous` measures a continuous backup
+// to a bucket, and `size` measures the rates and the memory of the commands.
 import { chosen } from '../chosen.ts'
 import type { BenchmarkResult } from '../report.ts'
 import { backupAtSize } from './at-size.ts'
+import { continuousBackup } from './continuous.ts'
 import { backupUnderLoad } from './under-load.ts'
 
 export interface BackupOptions {
@@ -21,13 +22,13 @@ export async function backup(options: BackupOptions): Promise<BenchmarkResult> {
   const bytes = options.gibibytes * 1024 ** 3
   const storedBytes = Math.min(bytes, underLoadBytesMax)
   const outcomes: BenchmarkResult[] = []
-  for (const part of chosen('part', ['load', 'size'], options.parts)) {
-    outcomes.push(
-      part === 'load'
-        ? await backupUnderLoad({ ...options, storedBytes })
-        : await backupAtSize(bytes, options.dataFolder),
-    )
+  const parts = {
+    load: () => backupUnderLoad({ ...options, storedBytes }),
+    continuous: () => continuousBackup(options),
+    size: () => backupAtSize(bytes, options.dataFolder),
   }
+  for (const part of chosen('part', Object.keys(parts) as (keyof typeof parts)[], options.parts))
+    outcomes.push(await parts[part]())
   return {
     tables: outcomes.flatMap(({ tables }) => tables),
     raw: Object.assign({}, ...outcomes.map(({ raw }) => raw)),

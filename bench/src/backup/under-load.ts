@@ -3,20 +3,13 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Client, topic } from '@quorate/client'
 import { type LocalCluster, PlannedCluster } from '@quorate/cluster-tests'
 import type { BenchmarkResult, ReportTable } from '../report.ts'
-import {
-  median,
-  medianInterval,
-  newHistogram,
-  percentiles,
-  rounded,
-  thousands,
-} from '../statistics.ts'
+import { median, medianInterval, rounded, thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
 import { createBackup } from './command.ts'
 import { fill, partitions, storedTopic } from './fill.ts'
+import { type Turn, turn } from './turn.ts'
 
 export interface UnderLoadOptions {
   /** The size of the records that each backup copies, apart from those that are sent meanwhile. */
@@ -28,23 +21,12 @@ export interface UnderLoadOptions {
   readonly rate?: string | undefined
 }
 
-interface Turn {
-  readonly seconds: number
-  readonly perSecond: number
-  readonly failed: number
-  readonly p99Ms: number
-}
-
 interface Pair {
   readonly load: string
   readonly without: Turn
   readonly during: Turn
   readonly backupBytesPerSecond: number
 }
-
-const value = new Uint8Array(1024).fill(0x78)
-const inFlightMax = 2000
-const loadTopic = topic('load', { codec: 'bytes' })
 
 export async function backupUnderLoad(options: UnderLoadOptions): Promise<BenchmarkResult> {
   const cluster = await PlannedCluster.start()
@@ -60,16 +42,17 @@ async function measured(cluster: LocalCluster, options: UnderLoadOptions): Promi
   const client = await cluster.connect()
   await client.admin.createTopic(storedTopic, { partitions, replicas: 3 })
   await fill(cluster, client, options.storedBytes)
+  const target = { cluster, client, partitions }
   const unpaced = Number.POSITIVE_INFINITY
-  await turn(client, unpaced, () => sleep(options.warmUpSeconds * 1000))
+  await turn(target, unpaced, () => sleep(options.warmUpSeconds * 1000))
   const folder = join(options.dataFolder, 'under-load')
   const flags = options.rate === undefined ? [] : ['--rate', options.rate]
   let seconds = 0
   const pair = async (load: string, perSecond: number, isBackupFirst: boolean): Promise<Pair> => {
-    const alone = () => turn(client, perSecond, () => sleep(seconds * 1000))
+    const alone = () => turn(target, perSecond, () => sleep(seconds * 1000))
     const before = isBackupFirst ? undefined : await alone()
     let backupBytesPerSecond = 0
-    const during = await turn(client, perSecond, async () => {
+    const during = await turn(target, perSecond, async () => {
       const created = await createBackup(cluster, folder, ...flags)
       backupBytesPerSecond = created.readBytes / created.seconds
     })
@@ -86,51 +69,6 @@ async function measured(cluster: LocalCluster, options: UnderLoadOptions): Promi
     pairs.push(full, await pair('Half of that rate', full.without.perSecond / 2, round % 2 === 0))
   }
   return pairs
-}
-
-/** Sends to a new topic for as long as `work` takes. Only sends that are acknowledged in that time count. */
-async function turn(
-  client: Client,
-  perSecond: number,
-  work: () => Promise<unknown>,
-): Promise<Turn> {
-  await client.admin.createTopic(loadTopic.name, { partitions, replicas: 3 })
-  const producer = client.producer()
-  await Promise.all(
-    Array.from({ length: partitions }, (_, partition) =>
-      producer.send(loadTopic, value, { partition }),
-    ),
-  )
-  const latencies = newHistogram()
-  const startMs = performance.now()
-  let [sent, acknowledged, failed] = [0, 0, 0]
-  const sendDue = (): void => {
-    const due = ((performance.now() - startMs + 1) / 1000) * perSecond
-    while (sent < due && sent - acknowledged - failed < inFlightMax) {
-      const calledMs = performance.now()
-      sent += 1
-      producer.send(loadTopic, value).then(
-        () => {
-          acknowledged += 1
-          latencies.recordValue(Math.ceil((performance.now() - calledMs) * 1000))
-        },
-        () => {
-          failed += 1
-        },
-      )
-    }
-  }
-  const timer = setInterval(sendDue, 1)
-  try {
-    await work()
-  } finally {
-    clearInterval(timer)
-  }
-  const seconds = (performance.now() - startMs) / 1000
-  const rate = acknowledged / seconds
-  await producer.close()
-  await client.admin.deleteTopic(loadTopic.name)
-  return { seconds, perSecond: rate, failed, p99Ms: percentiles(latencies).p99Ms }
 }
 
 function summary(pairs: readonly Pair[], rate: string | undefined): ReportTable {

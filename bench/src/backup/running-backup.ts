@@ -1,0 +1,81 @@
+// Runs `backup create --every` to a local S3 server, and looks at what it has stored there.
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { isPointName, timeOfName } from '@quorate/backup/journal/names'
+import { type LocalCluster, quorateScript, type S3Server, waitUntil } from '@quorate/cluster-tests'
+import { disownProcess, ownProcess } from 'quorate/laboratory'
+
+export const everySeconds = 5
+const prefix = 'bench'
+
+/** The S3 server, and the directory for the command's temporary files. */
+export interface BenchBucket {
+  readonly store: S3Server
+  readonly temporaryFolder: string
+}
+
+export class RunningBackup {
+  readonly pid: number
+  readonly #child: ChildProcess
+  readonly #exited: Promise<unknown>
+  /** What the command has printed on standard error. */
+  log = ''
+
+  private constructor(child: ChildProcess, pid: number) {
+    this.#child = child
+    this.pid = pid
+    ownProcess(pid)
+    this.#exited = once(child, 'close').then(() => disownProcess(pid))
+    child.stderr?.on('data', (text) => {
+      this.log += text
+    })
+  }
+
+  /** Resolves when the command has stored its first restore point. */
+  static async start(cluster: LocalCluster, to: BenchBucket): Promise<RunningBackup> {
+    const words = ['backup', 'create', `s3://${to.store.bucket}/${prefix}`]
+    const flags = ['--every', `${everySeconds}s`, '--server', cluster.servers.join(',')]
+    // The command inherits no variables, so it cannot use the AWS settings of whoever runs the benchmark.
+    const env = { ...to.store.environment, TMPDIR: to.temporaryFolder }
+    const child = spawn(process.execPath, [quorateScript, ...words, ...flags], {
+      env,
+      detached: true,
+      stdio: ['ignore', 'ignore', 'pipe'],
+    })
+    await once(child, 'spawn')
+    const backup = new RunningBackup(child, child.pid!)
+    await waitUntil(
+      'the backup has stored a restore point',
+      () => backup.log.includes('the newest restore point') || !backup.isRunning,
+      { timeoutMs: 60_000, explain: () => backup.log },
+    )
+    backup.checkRunning()
+    return backup
+  }
+
+  get isRunning(): boolean {
+    return this.#child.exitCode === null && this.#child.signalCode === null
+  }
+
+  checkRunning(): void {
+    if (!this.isRunning) throw new Error(`The continuous backup has ended:\n${this.log}`)
+  }
+
+  /** Kills the command and its child. A last restore point would only take time. */
+  async kill(): Promise<void> {
+    this.checkRunning()
+    process.kill(-this.pid, 'SIGKILL')
+    await this.#exited
+  }
+}
+
+/** Returns the names of the objects below a directory of the backup, such as `journal`. */
+export async function namesIn({ store }: BenchBucket, directory: string): Promise<string[]> {
+  const keys = await store.keys(`${prefix}/${directory}/`)
+  return keys.map((key) => key.slice(key.lastIndexOf('/') + 1))
+}
+
+/** Returns the time of the newest restore point among the names of journal objects, or -Infinity. */
+export function newestPointMs(names: readonly string[]): number {
+  return Math.max(...names.filter(isPointName).map(timeOfName))
+}
