@@ -1,4 +1,5 @@
 // The journal under faults that last: it must go on afterwards, fall silent, or exit, but never report a lost point.
+import { simulatedEpochMs } from '@quorate/actors/testing'
 import { SimulatedBucket } from '@quorate/laboratory/simulator/devices/simulated-bucket'
 import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { CancellableScope } from '@quorate/node/scheduling/cancellable-scope'
@@ -123,7 +124,21 @@ test('an object that pruning has removed is not taken for lost', () => {
   expect(journal.warnings).toEqual([])
 })
 
-test('the command warns if a clock that was ahead has misdated its points', () => {
+test('a cluster clock that was ahead for a while does not misdate later points', () => {
+  const wallMs = () => simulatedEpochMs + cluster.simulation.nowMs
+  const journal = startJournal(cluster, { wallMs })
+  for (const jumpMs of [3_600_000, -3_600_000]) {
+    journal.nextPoint()
+    cluster.node('n1').host!.jumpWall(jumpMs)
+    fill(client, 'orders', 1)
+  }
+  cluster.pass(61_000)
+  fill(client, 'orders', 1)
+  expect(Math.abs(journal.nextPoint() - wallMs())).toBeLessThan(3000)
+  expect([...new Set(journal.warnings)]).toEqual([expect.stringContaining('a minute ahead')])
+})
+
+test('the command warns if both clocks were ahead, and have misdated its points', () => {
   const journal = startJournal(cluster)
   for (const jumpMs of [3_600_000, -3_600_000]) {
     journal.nextPoint()

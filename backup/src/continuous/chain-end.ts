@@ -8,7 +8,9 @@ import { presentIds, readBackup } from '../files/reader.ts'
 import { type PointLog, readHeader } from '../journal/header.ts'
 import { journalHours, lastPointName, namesOfHour, timeOfName } from '../journal/names.ts'
 import { baseOf, isPartlyAfter, readPoint } from '../journal/points.ts'
-import type { ChainEnd } from './journal-writer.ts'
+import { type ChainEnd, type JournalWriterOptions, plausibleTime } from './journal-writer.ts'
+
+type Directory = BackupFolder & Pick<JournalWriterOptions, 'wallMs'>
 
 export interface JournalStart {
   readonly end: ChainEnd
@@ -23,7 +25,7 @@ export interface JournalStart {
  * undefined if a backup must be taken first. Throws QUORATE_BACKUP_FOREIGN for the directory of another cluster.
  */
 export function findJournalStart(
-  from: BackupFolder,
+  from: Directory,
   clusterId: string,
   warn: (text: string) => void,
 ): JournalStart | undefined {
@@ -44,12 +46,8 @@ export function findJournalStart(
   return backup && { end: chainEnd(from, backup, warn), backup, hasDamagedManifest }
 }
 
-function chainEnd(
-  from: BackupFolder,
-  backup: BackupManifest,
-  warn: (text: string) => void,
-): ChainEnd {
-  const timeMs = Math.max(newestTime(from), backup.timeMs)
+function chainEnd(from: Directory, backup: BackupManifest, warn: (text: string) => void): ChainEnd {
+  const timeMs = Math.max(newestTime(from), plausibleTime(from, backup.timeMs))
   const name = lastPointName(from)
   try {
     const point = name === undefined ? undefined : readPoint(from, name)

@@ -57,7 +57,7 @@ export const stalledMs = 300_000
 /** The time for the last point. Kubernetes kills a process 30 seconds after SIGTERM. */
 export const finishMs = 25_000
 /** The command warns if the names of its points are this far ahead of the cluster's clock. */
-const misdatedMs = 60_000
+const misdatedMs = 120_000
 /** The errors that no later round would avoid, besides those of `isFinal`. */
 const finalCodes: ReadonlySet<ErrorCode> = new Set([
   'QUORATE_BACKUP_FOREIGN',
@@ -212,7 +212,12 @@ class ContinuousBackup implements RunningJournal {
     this.#pointMs = timeOfName(name)
     this.#newestPoint = { name, logs }
     this.#checkedPoint ??= this.#newestPoint
-    if (this.#pointMs - timeMs < misdatedMs) return
+    if (this.#pointMs < timeMs) {
+      this.#options.warn(
+        "the cluster's clock is more than a minute ahead of this machine's, so restore points are dated by this machine's clock; correct the wrong clock",
+      )
+    }
+    if (this.#pointMs - timeMs <= misdatedMs) return
     this.#options.warn(
       `the cluster's clock has gone back, so new restore points are dated too late, and --at does not find them at their real times; to fix that at once, back up to a new directory or prefix`,
     )

@@ -43,6 +43,8 @@ export interface JournalWriterOptions extends BackupFolder {
   readonly clusterId: string
   /** 8 hex digits that no other command uses. */
   readonly runId: string
+  /** Returns the time of the command's own wall clock, which limits the times in names. */
+  wallMs?(): number
   /** The size at which an object is full. */
   readonly objectBytesMax?: number | undefined
 }
@@ -60,6 +62,20 @@ interface OpenRange {
 }
 
 type WriteSection = (range: OpenRange, pieces: readonly Uint8Array[]) => void
+
+/** The cluster's clock is trusted unless it is further ahead of the command's than this. */
+const clockLeadMsMax = 60_000
+
+/**
+ * Returns a cluster time, but none far ahead of the command's clock. The times in names never go back, so a single
+ * time in the future would misdate all later points, even after the cluster's clock has been corrected.
+ */
+export function plausibleTime(
+  { wallMs }: Pick<JournalWriterOptions, 'wallMs'>,
+  timeMs: number,
+): number {
+  return wallMs === undefined ? timeMs : Math.min(timeMs, Math.floor(wallMs()) + clockLeadMsMax)
+}
 
 export class JournalWriter {
   readonly #options: JournalWriterOptions
@@ -100,7 +116,7 @@ export class JournalWriter {
   *store(cut?: PointCut): Task<{ readonly name: string; readonly sizeBytes: number }> {
     const options = this.#options
     const { disk, clusterId, runId } = options
-    this.#timeMs = Math.max(this.#timeMs + 1, cut?.timeMs ?? 0)
+    this.#timeMs = Math.max(this.#timeMs + 1, plausibleTime(options, cut?.timeMs ?? 0))
     const name = objectName(this.#timeMs, runId, cut !== undefined)
     const open = writing(() => this.#openFile())
     const header = encodeHeader({

@@ -63,6 +63,7 @@ function storePoints(
   const options: ContinuousOptions = {
     ...given,
     host: timerHost,
+    wallMs: () => Date.now(),
     runId: randomBytes(4).toString('hex'),
     takeBackup(done) {
       say('taking a full backup')
