@@ -13,7 +13,6 @@ import {
   folderOf,
   type OpenMode,
 } from '@quorate/node/storage/disk/disk'
-import { roughSizeText } from '@quorate/node/text/units'
 import type {
   BucketAccess,
   BucketError,
@@ -132,7 +131,7 @@ export class BucketDisk implements Disk {
     this.#changes.waitSync(
       () => this.#changes.hasRoom(),
       () => {
-        const obstacle = `${roughSizeText(this.#changes.pendingBytes)} must be uploaded before more is copied`
+        const obstacle = 'the uploads must catch up before more is copied'
         waiting?.(`${this.#requests.root}: ${obstacle}`, store.monotonicMs() - sinceMs)
       },
     )

@@ -14,6 +14,8 @@ import { type ProgressBar, progressBar } from './progress.ts'
 /** A shorter wait is not mentioned. */
 const quietMs = 3000
 const repeatMs = 30_000
+/** At most this many obstacles are printed within `repeatMs`, because a server may word each of its errors differently. */
+const notesMax = 3
 /** The wait for smaller uploads, such as the catalog, is not worth a progress bar. */
 const shownBytesMin = 1024 * 1024
 
@@ -59,11 +61,15 @@ function letCtrlCEndProcess(): void {
   }, 0)
 }
 
+/** Prints each obstacle that lasts, and repeats it every `repeatMs`. */
 function obstacleNotes(bar: ProgressBar): (obstacle: string, waitedMs: number) => void {
-  let toldAtMs = Number.NEGATIVE_INFINITY
+  const told = new Set<string>()
+  let sinceMs = 0
   return (obstacle, waitedMs) => {
-    if (waitedMs < quietMs || performance.now() - toldAtMs < repeatMs) return
-    toldAtMs = performance.now()
+    if (performance.now() - sinceMs >= repeatMs) told.clear()
+    if (waitedMs < quietMs || told.has(obstacle) || told.size >= notesMax) return
+    if (told.size === 0) sinceMs = performance.now()
+    told.add(obstacle)
     bar.clear()
     process.stderr.write(`waiting: ${printable(obstacle)}\n`)
   }
