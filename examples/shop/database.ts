@@ -4,6 +4,7 @@ import { DatabaseSync } from 'node:sqlite'
 import { type DatabaseStore, postgresStore, sqliteStore } from '@quorate/client'
 import { Pool, type PoolClient } from 'pg'
 import { openDatabase } from '../stage/story.ts'
+import type { Order } from './topics.ts'
 
 type Connection = Pool | PoolClient | DatabaseSync
 
@@ -25,4 +26,9 @@ export async function query<Row>(
   if (!(connection instanceof DatabaseSync)) return (await connection.query(sql, values)).rows
   const named = Object.fromEntries(values.map((value, index) => [`$${index + 1}`, value]))
   return connection.prepare(sql).all(named) as Row[]
+}
+
+/** Notes an order's new status in the transaction that sends its event, so that reconcile.ts can send that again. */
+export async function addToHistory(tx: Connection, { id, status }: Order): Promise<void> {
+  await query(tx, 'insert into shop_history values ($1, $2, $3)', [id, status, Date.now()])
 }

@@ -4,17 +4,16 @@ import { randomUUID } from 'node:crypto'
 import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
-import { cancelTimer, connect, type Duration, QuorateError } from '@quorate/client'
+import { cancelTimer, QuorateError } from '@quorate/client'
 import { z } from 'zod'
-import { servers } from '../stage/story.ts'
-import { query, store } from './database.ts'
-import { type Order, orders, timeouts } from './topics.ts'
+import { connectToCluster } from './cluster.ts'
+import { addToHistory, query, store } from './database.ts'
+import { type Order, orders, payWithin, timeouts } from './topics.ts'
 
-const payWithin = (process.env['PAY_WITHIN'] ?? '30m') as Duration
 const cart = z.object({ product: z.enum(['tea', 'coffee']), quantity: z.int().min(1).max(100) })
 const payment = z.object({ id: z.uuid() })
 
-const client = await connect(servers)
+const client = await connectToCluster()
 const producer = client.producer({ store })
 
 /** Commits the row, the event and the timer together. A repeated call only returns the first order. */
@@ -24,6 +23,7 @@ function place(customer: string, key: string, input: z.infer<typeof cart>): Prom
     const order: Order = { id: randomUUID(), customer, ...input, status: 'placed' }
     const insert = `insert into shop_orders values ($1, $2, $3, $4, 'placed')`
     await query(tx, insert, [order.id, customer, input.product, input.quantity])
+    await addToHistory(tx, order)
     send(orders, order)
     send(timeouts, { id: order.id }, { delay: payWithin, timer: order.id })
     return order
@@ -37,7 +37,10 @@ function pay(customer: string, id: string): Promise<Order | undefined> {
     const update = `update shop_orders set status = 'paid'
       where id = $1 and customer = $2 and status = 'placed' returning *`
     const [paid] = await query<Order>(tx, update, [id, customer])
-    if (paid) send(orders, paid)
+    if (paid) {
+      await addToHistory(tx, paid)
+      send(orders, paid)
+    }
     const select = 'select * from shop_orders where id = $1 and customer = $2'
     const order = paid ?? (await query<Order>(tx, select, [id, customer]))[0]
     // A repeated call cancels too, because the commit of a process that has died reaches the cluster only seconds later.

@@ -35,7 +35,12 @@ const handled = (group: string) =>
   until(`the group ${group} has caught up`, async () =>
     (await client.admin.describeGroup(group)).every(({ lag }) => lag === 0),
   )
-const before = { tea: await stock('tea'), coffee: await stock('coffee') }
+const books = async () => {
+  const sql = 'select owed_cents, paid_cents from shop_books'
+  const [row] = await query<Record<string, number | string>>(database, sql)
+  return { owed: Number(row!['owed_cents']), paid: Number(row!['paid_cents']) }
+}
+const before = { tea: await stock('tea'), coffee: await stock('coffee'), ...(await books()) }
 
 scene('Ada posts the same order 20 times at once, to two processes.')
 const key = randomUUID()
@@ -70,7 +75,7 @@ const ofUnpaid = { key: unpaid.id, from: 'earliest', signal: AbortSignal.timeout
 for await (const { value } of client.stream(orders, ofUnpaid)) {
   if (value.status === 'cancelled') break
 }
-for (const group of ['stock', 'mail']) await handled(group)
+for (const group of ['stock', 'books', 'mail']) await handled(group)
 say(`Bob pays too late: status ${(await post('/payments', 'bob', { id: unpaid.id })).status}`)
 
 const [nightly] = await client.admin.listDelayed(reports, { timer: 'nightly' })
@@ -80,5 +85,6 @@ await client.producer().send(reports, {})
 await handled('report')
 
 assert.deepEqual([await stock('tea'), await stock('coffee')], [before.tea - 2, before.coffee])
+assert.deepEqual(await books(), { owed: before.owed, paid: before.paid + 900 })
 scene('One order is paid and one is cancelled, and the stock adds up.')
 await Promise.all([kill(third.child), kill(restarted.child), client.close()])

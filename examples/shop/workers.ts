@@ -1,20 +1,29 @@
 // The shop's background work. Any number of these processes can run, and they share the messages.
-import { connect } from '@quorate/client'
-import { say, servers } from '../stage/story.ts'
-import { query, store } from './database.ts'
-import { type Order, orders, reports, timeouts } from './topics.ts'
+import { say } from '../stage/story.ts'
+import { connectToCluster } from './cluster.ts'
+import { addToHistory, query, store } from './database.ts'
+import { idempotencyKey, type Order, orders, reports, timeouts } from './topics.ts'
 
-const client = await connect(servers)
+const priceCents: Record<string, number> = { tea: 450, coffee: 725 }
+const client = await connectToCluster()
 
 // A subtraction must not be repeated, so this handler has a store. A negative stock means back orders.
-await client.consume(orders, { group: 'stock', store }, async ({ value }, tx) => {
+await client.consume(orders, { group: 'stock', store, idempotencyKey }, async ({ value }, tx) => {
   const change = { placed: -value.quantity, paid: 0, cancelled: value.quantity }[value.status]
   const update = 'update shop_stock set quantity = quantity + $1 where product = $2'
   await query(tx, update, [change, value.product])
 })
 
-// A mail cannot be rolled back, so it may be sent twice after a crash. Give a real mail service
-// `message.id` as its idempotency key.
+// The books say how much the customers owe for open orders, and how much they have paid.
+await client.consume(orders, { group: 'books', store, idempotencyKey }, async ({ value }, tx) => {
+  const cents = value.quantity * priceCents[value.product]!
+  const owed = value.status === 'placed' ? cents : -cents
+  const update = 'update shop_books set owed_cents = owed_cents + $1, paid_cents = paid_cents + $2'
+  await query(tx, update, [owed, value.status === 'paid' ? cents : 0])
+})
+
+// A mail cannot be rolled back, so it may be sent twice after a crash or a restore. Give a real mail service
+// `idempotencyKey(value)` as its idempotency key.
 await client.consume(orders, { group: 'mail' }, ({ value }) => {
   say(`mail to ${value.customer}: your order of ${value.product} is ${value.status}`)
 })
@@ -24,7 +33,9 @@ await client.consume(timeouts, { group: 'cancel', store }, async (message, tx) =
   const update = `update shop_orders set status = 'cancelled'
     where id = $1 and status = 'placed' returning *`
   const [cancelled] = await query<Order>(tx, update, [message.value.id])
-  if (cancelled) message.send(orders, cancelled)
+  if (!cancelled) return
+  await addToHistory(tx, cancelled)
+  message.send(orders, cancelled)
 })
 
 await client.consume(reports, { group: 'report', store }, async (_message, tx) => {

@@ -1,155 +1,32 @@
 // Runs examples/shop on a real PostgreSQL while its endpoints, its workers and the nodes are killed, and across a
 // restore of its cluster. The variable SHOP_ORDERS sets the number of orders in the first test.
-import { type ChildProcess, fork } from 'node:child_process'
-import { once } from 'node:events'
 import { rmSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { createInterface } from 'node:readline'
+import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { keyedRandom } from '@quorate/actors'
-import { type Client, topic } from '@quorate/client'
+import { type Client, postgresStore, topic } from '@quorate/client'
 import type { Pool } from 'pg'
-import {
-  disownProcess,
-  type LocalCluster,
-  ownProcess,
-  quorate,
-  waitUntil,
-} from 'quorate/laboratory'
+import { type LocalCluster, quorate, waitUntil } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
 import { PostgresServer } from '../../../src/process/postgres-server.ts'
 import { plannedCluster, stoppedAfterwards } from '../../process/support.ts'
 import { needs } from '../../support/needs.ts'
-
-interface Order {
-  readonly id: string
-  readonly customer: string
-  readonly product: string
-  readonly quantity: number
-  readonly status: string
-}
-
-/** What a customer has been told. */
-interface Purchase {
-  readonly order: Order
-  /** The status with which the order must end. */
-  readonly status: string
-  /** Whether the payment was confirmed so early that it must have cancelled the timer. */
-  readonly isPaidEarly: boolean
-}
+import {
+  areHandled,
+  blockCommit,
+  isHandled,
+  type Order,
+  type Purchase,
+  purchase,
+  recordsById,
+  Shop,
+  untilBlocked,
+} from '../../support/shop.ts'
 
 const orderCount = Number(process.env['SHOP_ORDERS'] ?? 300)
 const ordersPerKill = 50
-const payWithinMs = 3_000
 const random = keyedRandom('shop')
 const patiently = { timeoutMs: 90_000, everyMs: 250 }
-
-/** The processes of the shop: two endpoints and two workers. */
-class Shop {
-  /** Every line that a worker has printed. */
-  readonly printed = new Set<string>()
-  readonly problems: string[] = []
-  readonly #environment: NodeJS.ProcessEnv
-  readonly #running = new Map<string, ChildProcess>()
-  readonly #addresses: string[] = []
-  #log = ''
-  #isStopped = false
-
-  constructor(cluster: LocalCluster, postgres: PostgresServer) {
-    const { PGUSER, PGPASSWORD, PGHOST, PGPORT, PGDATABASE } = postgres.environment
-    this.#environment = {
-      ...process.env,
-      ...postgres.environment,
-      DATABASE_URL: `postgres://${PGUSER}:${PGPASSWORD}@${PGHOST}:${PGPORT}/${PGDATABASE}`,
-      QUORATE_SERVER: cluster.servers.join(','),
-      PAY_WITHIN: `${payWithinMs}ms`,
-    }
-  }
-
-  async open(): Promise<void> {
-    expect(await once(this.#fork('setup', 0), 'close'), this.#log).toEqual([0, null])
-    await Promise.all(
-      [0, 1].flatMap((index) => [this.restart('endpoint', index), this.restart('workers', index)]),
-    )
-  }
-
-  /** Kills the process if it is running, starts a new one, and waits until that is ready. */
-  async restart(program: 'endpoint' | 'workers', index: number): Promise<void> {
-    await kill(this.#running.get(`${program} ${index}`))
-    const child = this.#fork(program, index)
-    const ended = once(child, 'close').then(() => {
-      if (!child.killed) this.problems.push(`${program} ended by itself: ${this.#log}`)
-      return []
-    })
-    const [said] = await Promise.race([once(child, 'message'), ended])
-    expect(said, this.#log).toBeDefined()
-    if (program === 'endpoint') this.#addresses[index] = said
-  }
-
-  /** Repeats a request, at alternating endpoints, until it gets a final answer. */
-  post(path: string, customer: string, body: object, endpoint: number): Promise<Order> {
-    const headers = { customer, 'idempotency-key': 'first-order' }
-    const request = { method: 'POST', headers, body: JSON.stringify(body) }
-    let attempts = 0
-    const answered = async () => {
-      if (this.#isStopped) return { status: 0, order: {} as Order }
-      const reply = await fetch(this.#addresses[(endpoint + attempts++) % 2] + path, request)
-      const order = (await reply.json()) as Order
-      return ![409, 503].includes(reply.status) && { status: reply.status, order }
-    }
-    const options = { timeoutMs: 90_000, everyMs: 50, explain: () => this.#log }
-    return waitUntil(`${path} answers ${customer}`, answered, options).then(({ status, order }) => {
-      expect(status, JSON.stringify(order)).toBe(order.status === 'cancelled' ? 410 : 200)
-      return order
-    })
-  }
-
-  async stop(): Promise<void> {
-    this.#isStopped = true
-    await Promise.all([...this.#running.values()].map(kill))
-  }
-
-  #fork(program: string, index: number): ChildProcess {
-    if (this.#isStopped) throw new Error('the test has ended')
-    const path = resolve(import.meta.dirname, `../../../../examples/shop/${program}.ts`)
-    const child = fork(path, { env: this.#environment, execArgv: [], silent: true })
-    this.#running.set(`${program} ${index}`, child)
-    ownProcess(child.pid!)
-    child.once('exit', () => disownProcess(child.pid!))
-    createInterface(child.stdout!).on('line', (line) => this.printed.add(line.trim()))
-    child.stderr!.on('data', (text) => {
-      this.#log = `${this.#log}${text}`.slice(-4_000)
-    })
-    return child
-  }
-}
-
-async function kill(child: ChildProcess | undefined): Promise<void> {
-  if (child?.kill('SIGKILL')) await once(child, 'exit')
-}
-
-/** Posts an order twice. Even numbers are posted at once to both endpoints, and odd ones in sequence. */
-async function orderTwice(shop: Shop, number: number): Promise<Order> {
-  const cart = { product: number % 5 < 2 ? 'tea' : 'coffee', quantity: 1 + (number % 7) }
-  const post = (endpoint: number) => shop.post('/orders', `customer-${number}`, cart, endpoint)
-  const [first, second] =
-    number % 2 === 0 ? await Promise.all([post(0), post(1)]) : [await post(0), await post(1)]
-  expect(first).toMatchObject({ customer: `customer-${number}`, ...cart })
-  expect(second).toEqual(first)
-  return first
-}
-
-/** A third of the customers pay at once, a third at about the deadline, and a third never. */
-async function purchase(shop: Shop, number: number, onPlaced: () => void): Promise<Purchase> {
-  const startMs = performance.now()
-  const order = await orderTwice(shop, number).finally(onPlaced)
-  if (number % 3 === 0) return { order, status: 'cancelled', isPaidEarly: false }
-  const lateMs = payWithinMs - 800 + random.integer('payment', 1_000)
-  if (number % 3 === 1) await setTimeout(lateMs)
-  const { status } = await shop.post('/payments', order.customer, { id: order.id }, number)
-  // The margin covers the error of the client's estimate of cluster time.
-  return { order, status, isPaidEarly: performance.now() - startMs < payWithinMs / 2 }
-}
 
 /** Takes the orders in rounds. In each round, one process is killed while orders are in flight. */
 async function takeOrders(shop: Shop, cluster: LocalCluster): Promise<Purchase[]> {
@@ -193,18 +70,7 @@ async function isIdle(client: Client, orders: number): Promise<boolean> {
   // A committed transaction is no longer listed, but the lag counts its records only once they are released.
   const ends = await admin.offsets('orders', { at: 'latest' })
   if (ends.reduce((sum, { offset }) => sum + offset, 0) < 2 * orders) return false
-  return (await isHandled(client, 'stock')) && (await isHandled(client, 'mail'))
-}
-
-async function isHandled({ admin }: Client, group: string): Promise<boolean> {
-  return (await admin.describeGroup(group)).every(({ lag }) => lag === 0)
-}
-
-async function recordsById(client: Client, name: string): Promise<Map<string, Order[]>> {
-  const stream = client.stream(topic<Order>(name), { from: 'earliest', until: 'end' })
-  const values: Order[] = []
-  for await (const { value } of stream) values.push(value)
-  return Map.groupBy(values, ({ id }) => id)
+  return areHandled(client, ['stock', 'books', 'mail'])
 }
 
 // Guarantees 53 and 71.
@@ -218,7 +84,7 @@ test('while processes are killed, each order has one row and one event, and is p
   ).toBe(true)
   const postgres = stoppedAfterwards(await PostgresServer.start())
   const cluster = await plannedCluster()
-  const shop = stoppedAfterwards(new Shop(cluster, postgres))
+  const shop = stoppedAfterwards(new Shop(cluster.servers, postgres))
   await shop.open()
   const purchases = await takeOrders(shop, cluster)
   const client = await cluster.connect()
@@ -288,18 +154,6 @@ async function restore(cluster: LocalCluster, backup: string): Promise<void> {
   await Promise.all(cluster.nodes.map(({ id }) => cluster.restart(id)))
 }
 
-/** Makes the database commit of this customer's order wait until the returned function is called. */
-async function blockCommit(pool: Pool, customer: string): Promise<() => void> {
-  await pool.query(`
-    create function wait_for_lock() returns trigger language plpgsql as
-      'begin perform pg_advisory_xact_lock(1); return null; end';
-    create constraint trigger blocked after insert on shop_orders initially deferred
-      for each row when (new.customer = '${customer}') execute function wait_for_lock()`)
-  const connection = await pool.connect()
-  await connection.query('select pg_advisory_lock(1)')
-  return () => connection.release(true)
-}
-
 /** Backs the cluster up while customers order, and returns their purchases. The first one commits after the backup. */
 async function backUpUnderLoad(
   shop: Shop,
@@ -307,13 +161,9 @@ async function backUpUnderLoad(
   pool: Pool,
   backup: string,
 ): Promise<Purchase[]> {
-  const unblock = await blockCommit(pool, 'customer-3')
+  const unblock = await blockCommit(pool, 3)
   const purchases = [purchase(shop, 3, () => {})]
-  const waiting = `select from pg_locks where locktype = 'advisory' and objid = 1 and not granted`
-  await waitUntil(
-    'the first order waits for its commit',
-    async () => (await pool.query(waiting)).rowCount === 1,
-  )
+  await untilBlocked(pool, 3)
   let end = Number.POSITIVE_INFINITY
   const customers = async (): Promise<void> => {
     while (purchases.length < end) {
@@ -353,7 +203,8 @@ async function positionsIn(client: Client, name: string): Promise<Map<string, st
 /** Ends the frequent reports, waits until they are handled, and returns the records of the shop's topics. */
 async function historyOf(client: Client) {
   await client.producer().cancel(topic('reports'), { timer: 'frequent' })
-  await waitUntil('the reports are written', () => isHandled(client, 'report'), patiently)
+  const isDone = () => areHandled(client, ['report', 'audit'])
+  await waitUntil('the reports are written', isDone, patiently)
   return {
     events: await positionsIn(client, 'orders'),
     timers: await positionsIn(client, 'payment-timeouts'),
@@ -378,9 +229,14 @@ async function catchUp(client: Client, purchases: readonly Purchase[]): Promise<
       ({ order }, at) => at === 0 || events.has(order.id) || timers.has(order.id),
     )
     if (known.some(({ order }) => (events.get(order.id)?.length ?? 0) < 2)) return false
-    return (await isHandled(client, 'cancel')) && (await isHandled(client, 'stock'))
+    return areHandled(client, ['cancel', 'stock', 'books'])
   }
   await waitUntil('the restored shop has caught up', hasCaughtUp, patiently)
+}
+
+/** Handles the events without an idempotency key, unlike the shop, so that only the store can recognise them. */
+async function audit(client: Client, pool: Pool): Promise<void> {
+  await client.consume(topic('orders'), { group: 'audit', store: postgresStore(pool) }, () => {})
 }
 
 // Guarantee 74.
@@ -394,14 +250,15 @@ test('after a restore against the same database, no timer, tick or transaction o
   const backup = join(cluster.folder, 'backup')
   const tables = () =>
     Promise.all(
-      ['shop_orders', 'shop_stock'].map(
+      ['shop_orders', 'shop_stock', 'shop_books'].map(
         async (name) => (await pool.query(`table ${name} order by 1`)).rows,
       ),
     )
 
-  const lostShop = stoppedAfterwards(new Shop(cluster, postgres))
+  const lostShop = stoppedAfterwards(new Shop(cluster.servers, postgres))
   await lostShop.open()
   const lostClient = await cluster.connect()
+  await audit(lostClient, pool)
   await lostClient.producer().schedule(topic('reports'), {}, { timer: 'frequent', every: '1s' })
   const purchases = await backUpUnderLoad(lostShop, cluster, pool, backup)
   await waitUntil('the shop is idle', () => isIdle(lostClient, purchases.length), patiently)
@@ -410,9 +267,10 @@ test('after a restore against the same database, no timer, tick or transaction o
   await Promise.all([lostShop.stop(), lostClient.close()])
 
   await restore(cluster, backup)
-  const shop = stoppedAfterwards(new Shop(cluster, postgres))
+  const shop = stoppedAfterwards(new Shop(cluster.servers, postgres))
   await shop.open()
   const client = await cluster.connect()
+  await audit(client, pool)
   await catchUp(client, purchases)
   const restored = await historyOf(client)
 
@@ -427,10 +285,10 @@ test('after a restore against the same database, no timer, tick or transaction o
   expect(Math.min(moved('timers').length, moved('ticks').length)).toBeGreaterThan(1)
 
   expect(await tables()).toEqual(before)
-  // The other two handlers leave no trace of a repetition in the tables, but each of their commits writes one mark.
+  // The other handlers leave no trace of a repetition in the tables, but each of their commits writes one mark.
   const marks = 'select from quorate_once where key ~ $1'
   for (const [group, kind] of [
-    ['stock', 'events'],
+    ['audit', 'events'],
     ['cancel', 'timers'],
     ['report', 'ticks'],
   ] as const) {
