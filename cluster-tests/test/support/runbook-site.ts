@@ -1,10 +1,11 @@
-// The machines on which tests follow backups.md and disasters.md. Each machine is a directory and a loopback address,
-// and the nodes run from this checkout. `systemctl` is played by this file, `rclone` by `cp` and `mv`, and `chown` does
+// The machines on which tests follow the runbooks. Each machine is a directory and a loopback address, and the nodes
+// run from this checkout. This file plays `systemctl` and `journalctl`, `cp` and `mv` play `rclone`, and `chown` does
 // nothing. All other commands are real, with only their addresses and absolute paths replaced.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import {
+  appendFileSync,
   cpSync,
   existsSync,
   mkdirSync,
@@ -12,6 +13,7 @@ import {
   readFileSync,
   realpathSync,
   rmSync,
+  writeFileSync,
 } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { type Client, connect, type Topic } from '@quorate/client'
@@ -28,6 +30,7 @@ export const installing = (words: string): string => block('docs/start/installin
 const programs = resolve(import.meta.dirname, '../../../node_modules/.bin')
 const searchPath = `${dirname(process.execPath)}:${programs}:${process.env['PATH']}`
 const standIns = `chown() { :; }
+journalctl() { tail -n "\${4:-+1}" "$2.log"; }
 rclone() {
   local from=\${2/#offsite:/$OFFSITE/} to=\${3/#offsite:/$OFFSITE/}
   case $1 in
@@ -43,6 +46,10 @@ export class RunbookSite {
   readonly folder = realpathSync(testFolder('runbooks'))
   /** The first three numbers of the machines' addresses, in place of 10.0.0. */
   readonly subnet = `127.${randomInt(1, 255)}.${randomInt(1, 255)}`
+  /** The same for the second site, in place of 10.0.1. */
+  readonly secondSubnet = this.subnet.replace(/\d+$/, (last) => String(Number(last) + 1))
+  /** Variables that every command and service gets. */
+  environment: Readonly<Record<string, string>> = {}
   /** Every line that some machine has run, as the page gives it. */
   readonly pasted = new Set<string>()
   /** The operator's own machine. */
@@ -70,8 +77,8 @@ export class RunbookSite {
   }
 
   /** Connects as the administrator. */
-  async connect(): Promise<Client> {
-    const servers = this.machines.map(({ address }) => address)
+  async connect(machines: readonly RunbookMachine[] = this.machines): Promise<Client> {
+    const servers = machines.map(({ address }) => address)
     const client = await connect(servers, { credentials: this.desk.path('ada.json') })
     onTestFinished(() => client.close())
     return client
@@ -129,18 +136,20 @@ export class RunbookMachine {
   /** What the programs on this machine have logged. */
   journal = ''
   readonly #site: RunbookSite
-  readonly #number: number
+  /** The machine's IP address as the pages write it. */
+  readonly #host: string
   readonly #folder: string
   #exports = ''
-  #service: ChildProcess | undefined
+  /** The running services, by the names of their units. */
+  readonly #services = new Map<string, ChildProcess>()
 
-  constructor(site: RunbookSite, number: number) {
+  constructor(site: RunbookSite, number: number, place: 'first' | 'second' = 'first') {
     this.#site = site
-    this.#number = number
+    this.#host = `10.0.${place === 'first' ? 0 : 1}.${number}`
     this.node = `n${number}`
-    this.#folder = join(site.folder, `machine${number}`)
-    for (const path of ['/backups', '/etc/quorate']) mkdirSync(this.path(path), { recursive: true })
-    onTestFinished(() => this.stop('SIGKILL'))
+    this.#folder = join(site.folder, `${place}${number}`)
+    this.#createFolders()
+    onTestFinished(() => this.#killAll())
   }
 
   /** Returns the real place of a path on this machine. */
@@ -157,11 +166,20 @@ export class RunbookMachine {
   }
 
   get address(): string {
-    return `${this.#site.subnet}.${this.#number}:4222`
+    return this.#local(`${this.#host}:4222`)
   }
 
   read(path: string): string {
     return readFileSync(this.path(path), 'utf8')
+  }
+
+  write(path: string, text: string): void {
+    writeFileSync(this.path(path), text)
+  }
+
+  /** Saves a systemd unit that a page gives for n1, with the name of this machine's node. */
+  saveUnit(name: string, text: string): void {
+    this.write(`/etc/systemd/system/${name}.service`, text.replaceAll('n1', this.node))
   }
 
   copyTo(other: RunbookMachine, path: string, target = path): void {
@@ -172,7 +190,8 @@ export class RunbookMachine {
   /** Runs one command, which may fail. */
   run(line: string): Promise<CommandResult> {
     const script = `${standIns}${this.#exports}${this.#local(line)}`
-    const environment = { PATH: searchPath, OFFSITE: join(this.#site.folder, 'offsite') }
+    const offsite = join(this.#site.folder, 'offsite')
+    const environment = { ...this.#site.environment, PATH: searchPath, OFFSITE: offsite }
     const options = { folder: this.#folder, environment, timeoutMs: 120_000 }
     return runCommand('bash', ['--norc', '-ec', script], options)
   }
@@ -190,7 +209,7 @@ export class RunbookMachine {
     const lines = linesOf(script)
     for (const [index, line] of lines.entries()) {
       this.#site.pasted.add(line)
-      if (line.startsWith('export ')) this.#exports += `${line}\n`
+      if (/^(?:export|set -a;) /.test(line)) this.#exports += `${this.#local(line)}\n`
       else if (line.startsWith('systemctl ')) await this.#systemctl(line)
       else {
         const result = await this.run(`${adapt(line)} ${index === lines.length - 1 ? flags : ''}`)
@@ -203,8 +222,8 @@ export class RunbookMachine {
   }
 
   /** Pastes lines that the page gives for n1, with the name of this machine's node. */
-  async pasteAsOwn(script: string): Promise<void> {
-    await this.paste(script, '', (line) => line.replaceAll('n1', this.node))
+  pasteAsOwn(script: string): Promise<{ stdout: string; stderr: string }> {
+    return this.paste(script, '', (line) => line.replaceAll('n1', this.node))
   }
 
   /** Fetches the cluster plan, formats the node and starts its service, as installing.md says. */
@@ -213,27 +232,29 @@ export class RunbookMachine {
     await this.pasteAsOwn(installing('--node n1') + installing('systemctl enable'))
   }
 
-  /** Starts a command that runs until `stop`. By default, it is that of the systemd unit. */
-  async start(command: string = this.#execStart): Promise<void> {
-    expect(this.#service, 'the running service').toBeUndefined()
-    this.#site.pasted.add(command)
-    const env = {
-      PATH: searchPath,
-      NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'],
-      CHECKOUT_BUNDLE: process.env['CHECKOUT_BUNDLE'],
-      ...this.variables,
-    }
-    const words = ['--norc', '-c', `exec ${this.#local(command)}`]
-    const service = spawn('bash', words, { cwd: this.#folder, env, detached: true })
-    this.#service = service
-    await superviseService(service, this)
+  /** Starts a command that runs until `stop`, in this machine's terminal. By default, it is that of the node's unit. */
+  start(command: string = this.#execStart): Promise<void> {
+    return this.#spawn('quorate', command, this.#exports)
   }
 
   /** Sends the signal before it returns its promise, so that several machines can fail at the same moment. */
-  async stop(signal: NodeJS.Signals): Promise<void> {
-    const service = this.#service
-    this.#service = undefined
-    if (service?.kill(signal)) await once(service, 'exit')
+  async stop(signal: NodeJS.Signals, unit = 'quorate'): Promise<void> {
+    const service = this.#services.get(unit)
+    this.#services.delete(unit)
+    if (service?.kill(signal)) await once(service, 'close')
+  }
+
+  /** Suspends a service for good, as if its machine had become very slow. */
+  freeze(unit: string): void {
+    expect(this.#services.get(unit)?.kill('SIGSTOP'), `${unit} runs`).toBe(true)
+  }
+
+  /** Kills all services at once, and leaves a new machine at the same address. */
+  async burn(): Promise<void> {
+    await this.#killAll()
+    rmSync(this.#folder, { recursive: true })
+    this.#exports = ''
+    this.#createFolders()
   }
 
   /** Kills the node and deletes its data. */
@@ -243,7 +264,7 @@ export class RunbookMachine {
   }
 
   async untilReady(httpPort = 8222): Promise<void> {
-    const url = `http://${this.#site.subnet}.${this.#number}:${httpPort}/readyz`
+    const url = this.#local(`http://${this.#host}:${httpPort}/readyz`)
     const options = { timeoutMs: 60_000, everyMs: 200, explain: () => this.journal }
     await waitUntil(`${url} answers`, async () => (await fetch(url)).ok, options)
   }
@@ -252,20 +273,61 @@ export class RunbookMachine {
     return /^ExecStart=(.*)/m
       .exec(installing('[Service]'))![1]!
       .replaceAll('n1', this.node)
-      .replaceAll('10.0.0.1:', `10.0.0.${this.#number}:`)
+      .replaceAll('10.0.0.1:', `${this.#host}:`)
+  }
+
+  #createFolders(): void {
+    for (const path of ['/backups', '/etc/quorate', '/etc/systemd/system'])
+      mkdirSync(this.path(path), { recursive: true })
+  }
+
+  async #killAll(): Promise<void> {
+    await Promise.all([...this.#services.keys()].map((unit) => this.stop('SIGKILL', unit)))
+  }
+
+  async #spawn(unit: string, command: string, prelude: string): Promise<void> {
+    expect(this.#services.get(unit), `the running ${unit}`).toBeUndefined()
+    this.#site.pasted.add(command)
+    const env = {
+      ...this.#site.environment,
+      PATH: searchPath,
+      NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'],
+      CHECKOUT_BUNDLE: process.env['CHECKOUT_BUNDLE'],
+      ...this.variables,
+    }
+    const words = ['--norc', '-ec', `${prelude}exec ${this.#local(command)}`]
+    const service = spawn('bash', words, { cwd: this.#folder, env, detached: true })
+    this.#services.set(unit, service)
+    for (const output of [service.stdout, service.stderr])
+      output.on('data', (text) => appendFileSync(this.path(`${unit}.log`), text))
+    await superviseService(service, this)
+  }
+
+  /** Starts a unit from its file on this machine. */
+  async #startUnit(unit: string): Promise<void> {
+    const text = this.read(`/etc/systemd/system/${unit}.service`)
+    const file = /^EnvironmentFile=(.*)/m.exec(text)?.[1]
+    const prelude = file === undefined ? '' : this.#local(`set -a; . ${file}; set +a\n`)
+    await this.#spawn(unit, linesOf(text)[0]!, prelude)
   }
 
   async #systemctl(line: string): Promise<void> {
-    if (line === 'systemctl enable --now quorate') await this.start()
-    else if (/^systemctl (?:stop|disable --now) quorate$/.test(line)) await this.stop('SIGTERM')
-    else expect(line).toMatch(/^systemctl (?:en|dis)able --now quorate-backup\.timer$/)
+    if (/^systemctl (?:daemon-reload|(?:en|dis)able --now quorate-backup\.timer)$/.test(line))
+      return
+    const known = /^systemctl (enable --now|disable --now|stop|restart) (quorate(?:-\w+)?)$/
+    const [, verb, unit] = known.exec(line) ?? expect.unreachable(line)
+    if (verb !== 'enable --now') await this.stop('SIGTERM', unit)
+    if (verb !== 'enable --now' && verb !== 'restart') return
+    await (unit === 'quorate' ? this.#spawn(unit, this.#execStart, '') : this.#startUnit(unit!))
   }
 
   #local(line: string): string {
+    const { subnet, secondSubnet } = this.#site
+    const paths = /(?<= )\/(?:var\/lib\/quorate|backups|etc\/quorate|etc\/systemd)/g
     return line
-      .replaceAll('127.0.0.1:', `10.0.0.${this.#number}:`)
-      .replaceAll('10.0.0.', `${this.#site.subnet}.`)
-      .replaceAll(/(?<= )\/(?:var\/lib\/quorate|backups|etc\/quorate)/g, (path) => this.path(path))
+      .replaceAll('127.0.0.1:', `${this.#host}:`)
+      .replaceAll(/(?<![\d.])10\.0\.([01])\./g, (_, at) => `${at === '0' ? subnet : secondSubnet}.`)
+      .replaceAll(paths, (path) => this.path(path))
   }
 }
 

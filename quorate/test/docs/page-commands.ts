@@ -26,7 +26,11 @@ export const elsewhere: readonly Row[] = [
   },
   {
     lines: /docker compose /,
-    pages: ['docs/start/installing.md', 'docs/operating/fabric.md'],
+    pages: [
+      'docs/start/installing.md',
+      'docs/operating/fabric.md',
+      'docs/operating/second-site.md',
+    ],
     runBy: 'cluster-tests/test/long/containers/compose.test.ts',
   },
   {
@@ -45,9 +49,19 @@ export const elsewhere: readonly Row[] = [
     runBy: 'cluster-tests/test/long/containers/kubernetes-page.test.ts',
   },
   {
+    lines: /s3:\/\/|rewound/,
+    pages: ['docs/operating/backups.md', 'docs/operating/disasters.md'],
+    runBy: 'cluster-tests/test/long/process/undo-mistake.test.ts',
+  },
+  {
     lines: /quorate /,
     pages: ['docs/operating/backups.md'],
     runBy: 'cluster-tests/test/long/process/backups-page.test.ts',
+  },
+  {
+    lines: /quorate /,
+    pages: ['docs/operating/second-site.md'],
+    runBy: 'cluster-tests/test/full/process/second-site-page.test.ts',
   },
   {
     lines: /quorate /,

@@ -310,6 +310,9 @@ test('backups taken under load, a kill and a power cut restore balanced books, a
   await expectOldNodeReported(site)
   await desk.paste(backups('prod-old') + linesOf(backups('[Service]')).join('\n'))
   expect(readdirSync(`${site.folder}/offsite`)).toEqual(['prod', 'prod-old'])
-  const lines = blocks('docs/operating/backups.md').flatMap(linesOf)
+  // undo-mistake.test.ts follows the section on continuous backup.
+  const continuous = blocks('docs/operating/backups.md', 'Back up continuously')
+  const own = blocks('docs/operating/backups.md').filter((block) => !continuous.includes(block))
+  const lines = own.flatMap(linesOf)
   expect(lines.filter((line) => !site.pasted.has(line))).toEqual([])
 })

@@ -1,5 +1,6 @@
 // Follows the runbooks of docs/operating/disasters.md, one after the other, with one secure cluster in three zones.
-// backups-page.test.ts follows "The whole cluster is lost".
+// backups-page.test.ts follows "The whole cluster is lost". undo-mistake.test.ts follows "Undo a mistake" with a bucket,
+// and this file follows its first runbook with a directory of scheduled backups.
 import { rmSync } from 'node:fs'
 import { type Client, topic } from '@quorate/client'
 import { waitUntil } from 'quorate/laboratory'
@@ -48,12 +49,15 @@ async function deleteTopic(shop: Shop): Promise<void> {
   await desk.paste('quorate consume orders --group billing --max 5')
   await desk.paste(backups('user add backup') + backups('backup create'))
   await shop.client.close()
+  const beforeMistake = new Date().toISOString()
   await desk.paste('quorate topic rm orders --yes')
   await desk.paste(backups('backup create'))
 
-  const [id] = /000001-\w+/.exec((await desk.paste(disasters('backup ls'))).stdout)!
-  const lines = linesOf(disasters('mkdir rescue'))
-  await desk.paste(lines.slice(0, -1).join('\n'), '', (line) => line.replace(/000042-\w+/, id))
+  expect((await desk.paste(disasters('backup ls'))).stdout.match(/consistent/g)).toHaveLength(2)
+  const lines = linesOf(disasters('mkdir rescue')).filter((line) => !line.includes('bucket.env'))
+  await desk.paste(lines.slice(0, -1).join('\n'), '', (line) =>
+    line.replace('s3://acme/prod', '/backups/prod').replace(/(?<=--at )\S+/, beforeMistake),
+  )
   await desk.start(lines.at(-1))
   await desk.untilReady(8333)
   const [list, consume] = linesOf(disasters('topic ls'))
@@ -150,6 +154,13 @@ test('the runbooks for a deleted topic, a disk, a zone, the plan and a majority 
   await loseMajority(shop, third)
   await shop.expectAllOrders()
 
-  const lines = blocks('docs/operating/disasters.md').flatMap(linesOf)
-  expect(lines.filter((line) => !site.pasted.has(line))).toEqual(linesOf(disasters('rclone copy')))
+  const page = 'docs/operating/disasters.md'
+  const withBucket = [
+    'Restore a topic that was deleted by mistake',
+    'Take the whole cluster back in time',
+  ]
+  const elsewhere = withBucket.flatMap((heading) => blocks(page, heading))
+  const own = blocks(page).filter((block) => !elsewhere.includes(block))
+  const left = own.flatMap(linesOf).filter((line) => !site.pasted.has(line))
+  expect(left).toEqual(linesOf(disasters('rclone copy')))
 })

@@ -38,7 +38,7 @@ export async function buildProject(
 ): Promise<void> {
   const project = join(folder, type)
   const files: Record<string, string> = { ...moreFiles, 'package.json': JSON.stringify({ type }) }
-  for (const code of [ormsPage, frameworksPage].flatMap(blocks)) {
+  for (const code of [ormsPage, frameworksPage].flatMap((page) => blocks(page))) {
     const path = /^\/\/ (\S+)\n/.exec(code)?.[1]
     if (path !== undefined) files[path] = code
   }
