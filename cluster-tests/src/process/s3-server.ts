@@ -35,11 +35,12 @@ interface Login {
   readonly secretAccessKey: string
 }
 
-const programs = resolve(import.meta.dirname, '../../../.cache/stores/bin')
+/** The folder with `weed` and `rclone`. */
+export const s3Programs: string = resolve(import.meta.dirname, '../../../.cache/stores/bin')
 const bucket = 'backups'
 
 export function areS3ServersInstalled(): boolean {
-  return ['weed', 'rclone'].every((name) => existsSync(join(programs, name)))
+  return ['weed', 'rclone'].every((name) => existsSync(join(s3Programs, name)))
 }
 
 /** Returns the variables that make the SDK use this endpoint and nothing else. Without a login, it has no credentials. */
@@ -68,7 +69,7 @@ export async function startS3Server(
   }
   const [program, ...words] = await commands[kind](folder, port, login)
   const env = { HOME: folder, TMPDIR: folder }
-  const child = spawn(join(programs, program!), words, { cwd: folder, env, detached: true })
+  const child = spawn(join(s3Programs, program!), words, { cwd: folder, env, detached: true })
   const log = await logOf(child)
   const endpoint = `http://127.0.0.1:${port}`
   const client = new sdk.S3Client({

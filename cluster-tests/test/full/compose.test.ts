@@ -146,6 +146,42 @@ describe('compose file of the fabric', () => {
   })
 })
 
+describe('compose file of the standby', () => {
+  const text = readFileSync(join(root, 'docker-compose.standby.yml'), 'utf8')
+  type Service = Record<'command' | 'entrypoint' | 'volumes', string[]> & {
+    image: string
+    environment: Record<string, string>
+  }
+  const { services } = parseYaml(text) as unknown as { services: Record<string, Service> }
+  const { bucket, ...users } = services
+
+  test('every service reaches only the local S3 server, with its login, and no port is published', () => {
+    expect(Object.keys(users)).toEqual(['journal', 'standby', 'takeover'])
+    for (const service of Object.values(users)) {
+      expect(service).toMatchObject({ image: 'quorate', pull_policy: 'never' })
+      expect(service.command.join(' ')).toContain(' s3://acme/prod ')
+      const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: key, ...others } = service.environment
+      expect(bucket!.entrypoint.at(-1)).toContain(`--addr :9000 --auth-key ${id},${key}`)
+      expect(others).toEqual({
+        AWS_ENDPOINT_URL_S3: 'http://bucket:9000',
+        AWS_EC2_METADATA_DISABLED: 'true',
+      })
+    }
+    for (const service of Object.values(services)) expect(service).not.toHaveProperty('ports')
+  })
+
+  test('the backup knows every node, and the takeover uses the volume of the standby', () => {
+    const advertised = nodes.map((node) => option(node, '--advertise'))
+    expect(users['journal']!.command.at(-1)).toBe(advertised.join(','))
+    expect(users['takeover']!.volumes).toEqual(users['standby']!.volumes)
+  })
+
+  test('the manual shows the commands of its header', () => {
+    const shown = block('docs/operating/second-site.md', 'docker compose').trim().split('\n')
+    expect(text.match(/(?<=^# {3})\S.*/gm)).toEqual(shown)
+  })
+})
+
 describe('format service', () => {
   const folders: string[] = []
   afterEach(() => {

@@ -56,6 +56,23 @@ const adapted = {
   backup: { ...usual.backup, ...podValues('of-job'), secretName: 'login' },
 }
 
+const role = { 'eks.amazonaws.com/role-arn': 'arn:aws:iam::111122223333:role/backup' }
+const withBucket = {
+  ...adapted,
+  journal: { url: 's3://acme/prod-2', extraArgs: ['--rate=1MiB'], ...podValues('of-journal') },
+  restore: { url: 's3://acme/prod', standby: true },
+  bucket: {
+    endpoint: 'https://s3.example.com',
+    region: 'eu-1',
+    secretName: 'aws',
+    serviceAccount: { annotations: role },
+  },
+}
+const bucketVariables = [
+  { name: 'AWS_ENDPOINT_URL_S3', value: 'https://s3.example.com' },
+  { name: 'AWS_REGION', value: 'eu-1' },
+]
+
 const render = (values: object) =>
   helm(['template', 'broker', chart, '-f', '-'], JSON.stringify(values))
 
@@ -73,12 +90,12 @@ describe('the Helm chart', needs('helm'), () => {
   test.each(['1.27', '1.37'])(
     'matches the schemas of Kubernetes %s, unlike a misspelt field',
     (version) => {
-      const right = [usual, unusual, adapted].map(render).join('')
+      const right = [usual, unusual, adapted, withBucket].map(render).join('')
       const wrong = render(usual).replace('readOnlyRootFilesystem', 'readOnlyRootFileSystem')
       const lines = validate(`${right}${wrong}`, version).stdout.trim().split('\n')
       // The checker only warns about an unknown kind, so the manifests that have passed are counted.
       const passed = lines.filter((line) => line.startsWith('INFO'))
-      expect(passed).toHaveLength(4 * 6)
+      expect(passed).toHaveLength(5 * 6 + 3)
       expect(lines.filter((line) => !passed.includes(line))).toEqual([
         expect.stringMatching(/^ERROR .*statefulset.*readOnlyRootFileSystem/),
       ])
@@ -182,6 +199,85 @@ describe('the Helm chart', needs('helm'), () => {
       { ports: [{ port: 4222 }], from: [...own, shop] },
       { ports: [{ port: 8222 }], from: adapted.networkPolicy.httpFrom },
     ])
+  })
+
+  test('runs the continuous backup with the bucket, a login, temporary space and time for its last point', () => {
+    const manifests = manifestsIn(render(withBucket))
+    const { metadata, spec } = ofKind(manifests, 'Deployment')[0]!.spec.template
+    const { extraEnv, extraVolumes, affinity } = podValues('of-journal')
+    expect(spec).toMatchObject({
+      serviceAccountName: 'broker-bucket',
+      terminationGracePeriodSeconds: 40,
+      affinity,
+      volumes: [
+        { emptyDir: { sizeLimit: '4Gi' } },
+        { secret: { secretName: 'login' } },
+        ...extraVolumes,
+      ],
+      containers: [
+        {
+          command: 'quorate backup create s3://acme/prod-2 --every=5s --keep=14d --rate=1MiB'.split(
+            ' ',
+          ),
+          env: [...bucketVariables, { name: 'QUORATE_CREDENTIALS' }, ...extraEnv],
+          envFrom: [{ secretRef: { name: 'aws' } }, { secretRef: { name: 'of-journal' } }],
+        },
+      ],
+    })
+    expect(ofKind(manifests, 'ServiceAccount')).toMatchObject([
+      { metadata: { name: 'broker-bucket', annotations: role } },
+    ])
+    const { team: _, owner: __, ...matchLabels } = metadata.labels
+    expect(ofKind(manifests, 'NetworkPolicy')[0]!.spec.ingress[0]).toMatchObject({
+      from: expect.arrayContaining([{ podSelector: { matchLabels } }]),
+    })
+    for (const service of ofKind(manifests, 'Service'))
+      expect(metadata.labels).not.toMatchObject(service.spec.selector)
+  })
+
+  test('adds a continuous backup without changing the nodes, also if an upgrade reuses values without its defaults', () => {
+    const journal = {
+      url: 's3://acme/prod',
+      every: null,
+      keep: null,
+      tmpSize: null,
+      resources: null,
+    }
+    const [before, after] = [null, journal].map((journal) =>
+      manifestsIn(render({ ...usual, journal, restore: null, bucket: null })),
+    )
+    expect(ofKind(after!, 'StatefulSet')).toEqual(ofKind(before!, 'StatefulSet'))
+    expect([...ofKind(before!, 'Deployment'), ...ofKind(before!, 'ServiceAccount')]).toEqual([])
+    expect(ofKind(after!, 'Deployment')[0]!.spec.template.spec.containers[0]).toMatchObject({
+      command: expect.arrayContaining(['--every=5s', '--keep=14d']),
+      envFrom: [],
+    })
+  })
+
+  test('gives the bucket to the container that formats, but not to the node, and can use an existing account', () => {
+    const bucket = { ...withBucket.bucket, serviceAccount: { name: 'ours' } }
+    const manifests = manifestsIn(render({ ...withBucket, bucket }))
+    const { spec } = ofKind(manifests, 'StatefulSet')[0]!.spec.template
+    expect(ofKind(manifests, 'ServiceAccount')).toEqual([])
+    expect(spec).toMatchObject({ serviceAccountName: 'ours' })
+    expect(spec.initContainers![0]).toMatchObject({
+      env: expect.arrayContaining([
+        ...bucketVariables,
+        { name: 'RESTORE_URL', value: 's3://acme/prod' },
+        { name: 'STANDBY', value: 'true' },
+      ]),
+      envFrom: [{ secretRef: { name: 'aws' } }, { secretRef: { name: 'of-nodes' } }],
+    })
+    expect(JSON.stringify(spec.containers)).not.toMatch(/aws|s3:/i)
+    expect(commandsInNotes({ ...withBucket, nodes: 4 })[0]).toMatch(
+      / --backup s3:\/\/acme\/prod --nodes (?:[^,]+,){3}[^,]+$/,
+    )
+  })
+
+  test('refuses a standby without a bucket, and a backup into the prefix that it restores', () => {
+    expect(() => render({ ...usual, restore: { standby: true } })).toThrow('`restore.url`')
+    const journal = { url: `${withBucket.restore.url}/` }
+    expect(() => render({ ...withBucket, journal })).toThrow('a prefix of its own')
   })
 
   test('opens the Kafka port only if asked, and lets each pod advertise the name in its certificate', () => {

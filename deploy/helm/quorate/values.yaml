@@ -54,7 +54,7 @@ spreadOver:
 # A node reads its entry when it starts. Changing the list restarts no pod.
 zones: []
 
-# These two apply to the nodes and to the backup job.
+# These two apply to all pods.
 nodeSelector: {}
 tolerations: []
 # These two apply to the nodes.
@@ -62,7 +62,7 @@ affinity: {}
 priorityClassName: ""
 
 networkPolicy:
-  # If true, only the nodes, the backup job and the sources below can connect to the nodes.
+  # If true, only the nodes, the backups and the sources below can connect to the nodes.
   enabled: false
   # The sources that may connect to port 4222, and to the Kafka port if it is open, as in the `from` of a NetworkPolicy.
   clientsFrom: []
@@ -106,3 +106,51 @@ backup:
   podAnnotations: {}
   affinity: {}
   priorityClassName: ""
+
+# The continuous backup, which is a Deployment that runs `quorate backup create --every`.
+journal:
+  # The bucket and prefix, such as s3://acme/prod. Each cluster needs its own. Without it, there is no continuous backup.
+  url: ""
+  # The time between two restore points, and the time for which they stay restorable.
+  every: 5s
+  keep: 14d
+  # Further flags for `quorate backup create`, such as --rate=64MiB or --max-pause=500ms.
+  extraArgs: []
+  # The Secret with the credentials file `backup.json`. The default is that of the backup job.
+  secretName: ""
+  # The space for files that wait for their upload. Kubernetes replaces a pod that uses more.
+  tmpSize: 4Gi
+  # The memory is for two processes, because a second one takes the full backups.
+  resources:
+    requests:
+      cpu: 500m
+      memory: 768Mi
+  # These mean the same for the continuous backup as the values above do for the nodes.
+  extraEnv: []
+  envFrom: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podLabels: {}
+  podAnnotations: {}
+  affinity: {}
+  priorityClassName: ""
+
+# For a release that will restore another cluster from a bucket. Remove these values once its nodes run.
+restore:
+  # The bucket and prefix from which /scripts/format restores a volume.
+  url: ""
+  # If true, each pod keeps its volume prepared until you format it. The volume needs space for all partitions.
+  standby: false
+
+# How the continuous backup and a restore reach the bucket. The nodes' own containers get none of these variables.
+bucket:
+  # The URL of an S3 server other than Amazon's, such as https://s3.example.com.
+  endpoint: ""
+  region: ""
+  # A Secret whose keys are AWS settings, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  secretName: ""
+  serviceAccount:
+    # An existing service account. Without a name, the chart creates RELEASE-bucket.
+    name: ""
+    # Annotations for the account that the chart creates, such as eks.amazonaws.com/role-arn for a workload identity.
+    annotations: {}

@@ -1,12 +1,14 @@
-// Builds the image, and runs it alone and with both compose files on Podman. The commands come from the manual.
+// Builds the image, and runs it alone and with the compose files on Podman. The commands come from the manual.
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { natsServerCommand } from '../../../src/stock-clients/nats-server.ts'
 import { baseImage, ContainerHost } from '../../support/containers/host.ts'
 import { needs } from '../../support/needs.ts'
 import { block } from '../../support/page-blocks.ts'
+import { s3Programs } from '../../support/s3-server.ts'
 
 const cluster = 'docker compose -f docker-compose.cluster.yml'
 const fabric = 'docker compose -f docker-compose.fabric.yml'
+const standby = 'docker compose -f docker-compose.standby.yml'
 const records = Array.from({ length: 200 }, (_, index) => `${index + 1}\n`).join('')
 const patiently = { timeout: 120_000, interval: 1000 }
 
@@ -21,7 +23,7 @@ const inCli = (compose: string, command: string): Promise<string> =>
 const send = (compose: string) => inCli(compose, 'seq 200 | quorate produce orders')
 const read = (compose: string) => inCli(compose, 'quorate consume orders | sort -n')
 
-describe('on Podman', needs('containers', 'nats-server', 'curl', 'mount'), () => {
+describe('on Podman', needs('containers', 'nats-server', 'curl', 'mount', 's3-servers'), () => {
   beforeAll(async () => {
     host = await ContainerHost.open()
     // Podman leaves the schedule of health checks to systemd. The loop does that for the containers that are starting.
@@ -34,7 +36,9 @@ describe('on Podman', needs('containers', 'nats-server', 'curl', 'mount'), () =>
       ${cluster} build`)
   }, 1_800_000)
   afterEach(async () => {
-    await host.succeed(`${cluster} down -v; ${fabric} down -v`)
+    await host.succeed(
+      `${cluster} down -v; ${fabric} down -v; ${standby} --profile takeover down -v`,
+    )
   }, 300_000)
   afterAll(() => host?.close(), 600_000)
 
@@ -124,5 +128,30 @@ describe('on Podman', needs('containers', 'nats-server', 'curl', 'mount'), () =>
     await send(fabric)
     await host.succeed(`${down}\n${fabric} up --wait`)
     expect(await read(fabric)).toBe(records)
+  })
+
+  test('the standby takes over with every record after the cluster is removed, but not while it still prepares', async () => {
+    await host.succeed(`
+      mkdir /var/tmp/rclone; cd /var/tmp/rclone; cp ${s3Programs}/rclone .
+      printf '%s\\n' 'FROM ${baseImage}' 'COPY rclone /usr/bin' >Dockerfile
+      podman build --tag docker.io/rclone/rclone:1 .`)
+    const [setting, up, create, stop, ...others] = linesOf(
+      'docs/operating/second-site.md',
+      'COMPOSE_FILE',
+    )
+    const down = others.pop()
+    const paste = (...lines: (string | undefined)[]) => host.succeed([setting, ...lines].join('\n'))
+    await paste(up, create)
+    await send(standby)
+    await expect.poll(() => paste('docker compose logs standby'), patiently).toContain('prepared ')
+    const early = await host.run(`${standby} run --rm takeover`)
+    expect(early.stdout + early.stderr).toContain('a standby is preparing')
+
+    expect(await paste(stop, 'docker compose logs journal')).toContain('the last restore point is')
+    expect(await paste(...others)).toContain('orders')
+    expect(await paste('docker compose exec takeover quorate consume orders | sort -n')).toBe(
+      records,
+    )
+    await paste(down)
   })
 })

@@ -3,9 +3,13 @@ import { resolve } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { ContainerHost } from '../../support/containers/host.ts'
 import { needs } from '../../support/needs.ts'
-import { blocks } from '../../support/page-blocks.ts'
+import { blocks, Runbook } from '../../support/page-blocks.ts'
+import { s3Environment, s3Programs } from '../../support/s3-server.ts'
 
-const [pageValues = '', ...pageBlocks] = blocks('docs/operating/kubernetes.md')
+const page = 'docs/operating/kubernetes.md'
+const [pageValues = '', ...allBlocks] = blocks(page)
+/** The blocks before those that need a bucket. */
+const pageBlocks = allBlocks.slice(0, allBlocks.indexOf(blocks(page, 'Back up continuously')[0]!))
 const image = /^image: (.*)/m.exec(pageValues)![1]
 const nextImage = `${image}-next`
 const backups = '/var/lib/backups'
@@ -27,7 +31,7 @@ function terminal(): (lines: string) => Promise<string> {
   return async (lines) => {
     let output = ''
     for (const line of lines.replaceAll(/\\\n\s*/g, '').match(/\S.*/g)!) {
-      if (/^(?:export|cd) /.test(line)) settings.push(line)
+      if (/^(?:export|cd|set -a;) /.test(line)) settings.push(line)
       else output = await host.succeed([...settings, withWaits(line)].join('\n'))
     }
     return output
@@ -86,7 +90,27 @@ async function expectEachSentRecordOnce(release: string): Promise<void> {
   expect(await asClient(release, 'quorate consume orders | sort -n')).toBe(sent)
 }
 
-describe('the Helm chart on Kubernetes', needs('containers', 'helm', 'mount'), () => {
+/** Removes what an earlier test has left, and starts an S3 server that pods reach at the machine's address. */
+async function startOverWithBucket(): Promise<void> {
+  const login = { accessKeyId: 'test', secretAccessKey: 'test-secret' }
+  const settings = Object.entries(s3Environment('http://10.0.0.1:9000', login))
+  host.write('bucket.env', settings.map(([name, value]) => `${name}=${value}\n`).join(''))
+  await host.succeed(`
+    helm uninstall restored --ignore-not-found
+    kubectl delete job,pod,pvc,secret --all
+    rm -f plan.json ca.pem ada.json backup.json
+    while ss -Hltn sport 4222 | grep -q .; do kill $(cat /run/forward.pid) || true; sleep 0.2; done
+    mkdir -p /var/lib/bucket/acme
+    ${s3Programs}/rclone serve s3 /var/lib/bucket --addr 10.0.0.1:9000 --auth-key test,test-secret &>/var/log/bucket.log &`)
+}
+
+function untilLogged(command: string, words: string): Promise<void> {
+  return expect
+    .poll(() => host.succeed(command), { timeout: 300_000, interval: 2000 })
+    .toContain(words)
+}
+
+describe('the Helm chart on Kubernetes', needs('containers', 'helm', 'mount', 's3-servers'), () => {
   beforeAll(async () => {
     host = await ContainerHost.open()
     await host.succeed(`
@@ -183,5 +207,58 @@ describe('the Helm chart on Kubernetes', needs('containers', 'helm', 'mount'), (
       kubectl wait --for=condition=complete job/second-backup --timeout=5m
       kubectl logs job/second-backup`)
     expect(log).toMatch(/^created .*is intact/ms)
+  })
+
+  test('the continuous backup stores a last point, and a standby takes over from its volumes with every record', async () => {
+    const paste = terminal()
+    await startOverWithBucket()
+    host.write('values.yaml', values)
+    await paste(blocks(page, 'Install').slice(1).join(''))
+    await paste(`
+      quorate topic create orders --partitions 3
+      kubectl run client --image ${image} --command -- sleep infinity
+      kubectl wait pod/client --for=condition=ready --timeout=5m
+      kubectl cp ada.json client:/tmp`)
+
+    const backUp = new Runbook(page, 'Back up continuously')
+    const standby = new Runbook(page, 'Keep a standby')
+    const revision = 'kubectl get statefulset/broker -o jsonpath={.status.updateRevision}'
+    const revisionBefore = await paste(revision)
+    await whileSending(async () => {
+      await paste(backUp.next('create secret'))
+      host.write('values.yaml', values + backUp.next('journal:'))
+      await paste(backUp.last('helm upgrade'))
+      await untilLogged('kubectl logs deployment/broker-journal', 'the newest restore point is')
+      await paste(standby.next('helm install'))
+      await untilLogged(withWaits(standby.last('kubectl logs').trim()), 'prepared 3 partitions')
+      await untilLogged(withWaits('kubectl logs second-1 -c format'), 'prepared 3 partitions')
+      // Kubernetes starts a standby again that has ended. The standby is the first child of the container's script.
+      const status = '.status.initContainerStatuses[0]'
+      await host.succeed(`
+        kubectl exec second-1 -c format -- sh -c 'kill $(cut -d " " -f 1 /proc/1/task/1/children)'
+        kubectl wait pod/second-1 --for=jsonpath={${status}.restartCount}=1 --timeout=5m`)
+      await untilLogged('kubectl logs second-1 -c format', 'prepared 3 partitions')
+    })
+    expect(await paste(revision)).toBe(revisionBefore)
+
+    const stopped = await host.succeed(`
+      kubectl logs --follow deployment/broker-journal >/var/log/journal.log &
+      until [ -s /var/log/journal.log ]; do sleep 0.2; done
+      kubectl scale deployment/broker-journal --replicas=0
+      wait; cat /var/log/journal.log`)
+    expect(stopped).toContain('the last restore point is')
+    const takeover = new Runbook(page, 'Take over')
+    await paste(takeover.next('helm uninstall') + takeover.next('--new-plan'))
+    await paste(takeover.next('/scripts/format') + takeover.next('cert trust'))
+    await paste('kubectl cp ada.json client:/tmp')
+    await expectEachSentRecordOnce('second')
+    expect(await paste('kubectl exec second-0 -- env')).not.toContain('AWS_')
+    expect(await paste('kubectl exec second-0 -- ls /data')).toBe('node\n')
+
+    await paste(takeover.last('prod-2'))
+    await untilLogged('kubectl logs deployment/second-journal', 'the newest restore point is')
+    expect(await paste('kubectl get pod/second-0 -o jsonpath={.spec.serviceAccountName}')).toBe(
+      'default',
+    )
   })
 })

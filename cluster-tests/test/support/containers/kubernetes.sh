@@ -81,7 +81,7 @@ metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-clas
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 END
-for number in $(seq 16); do
+for number in $(seq 24); do
   mkdir -p "/var/lib/volumes/$number"
   cat <<END
 ---

@@ -33,6 +33,8 @@ interface PodTemplate {
 
 interface Kinds {
   StatefulSet: { spec: { template: PodTemplate } }
+  Deployment: { spec: { template: PodTemplate } }
+  ServiceAccount: { metadata: { name: string } }
   CronJob: { spec: { jobTemplate: { spec: { template: PodTemplate } } } }
   NetworkPolicy: { spec: { ingress: object[] } }
   ServiceMonitor: { spec: { endpoints: object[] } }

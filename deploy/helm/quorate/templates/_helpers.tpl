@@ -17,6 +17,42 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: backup
 {{- end }}
 
+{{/* The labels that select the pod of the continuous backup. */}}
+{{- define "quorate.journalLabels" -}}
+app.kubernetes.io/name: quorate
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/component: journal
+{{- end }}
+
+{{/* The Secret with the credentials file of the backup job. It is empty if the job needs none. */}}
+{{- define "quorate.backupSecret" -}}
+{{ .Values.backup.secretName | default (.Values.secure | ternary (printf "%s-backup" .Release.Name) "") }}
+{{- end }}
+
+{{/* The service account of the pods that use the bucket. */}}
+{{- define "quorate.bucketAccount" -}}
+{{ ((.Values.bucket).serviceAccount).name | default (printf "%s-bucket" .Release.Name) }}
+{{- end }}
+
+{{/* The variables that locate the bucket, as a map. */}}
+{{- define "quorate.bucketVariables" -}}
+{{- with (.Values.bucket).endpoint }}
+AWS_ENDPOINT_URL_S3: {{ quote . }}
+{{- end }}
+{{- with (.Values.bucket).region }}
+AWS_REGION: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{/* The `envFrom` of a container that uses the bucket. The argument has the chart's context as `root`, and the container's `values`. */}}
+{{- define "quorate.bucketSources" -}}
+{{- $sources := list }}
+{{- with (.root.Values.bucket).secretName }}
+{{- $sources = list (dict "secretRef" (dict "name" .)) }}
+{{- end }}
+{{- .values.envFrom | default list | concat $sources | default list | toJson }}
+{{- end }}
+
 {{/*
 The labels and annotations of an object. The argument has the chart's context as `root`, and may have further `labels`
 and `annotations`. The labels of `component`, which is `node` by default, replace all others, because selectors need them.
@@ -69,7 +105,7 @@ nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 {{- end }}
 
-{{/* Where a pod is scheduled. The argument is the values of the nodes, or those of the backup job. */}}
+{{/* Where a pod is scheduled. The argument is the values of the nodes, or those of a backup. */}}
 {{- define "quorate.scheduling" -}}
 {{- with .affinity }}
 affinity: {{ toJson . }}
@@ -88,7 +124,7 @@ priorityClassName: {{ quote . }}
 
 {{/*
 The variables of a container, after those that are read from the pod. The argument has the chart's `variables` as a map,
-and the `values` of the nodes or of the backup job. An entry of `extraEnv` replaces the variable with the same name.
+and the `values` of the nodes or of a backup. An entry of `extraEnv` replaces the variable with the same name.
 */}}
 {{- define "quorate.variables" -}}
 {{- $variables := .variables }}
@@ -113,8 +149,13 @@ securityContext:
     drop: [ALL]
 {{- end }}
 
-{{/* The settings that the two containers of a node's pod share. */}}
+{{/*
+The settings that the two containers of a node's pod share. The argument has the chart's context as `root`. If it has
+`restores`, the container also gets what it needs to restore from the bucket.
+*/}}
 {{- define "quorate.nodeContainer" -}}
+{{- $restores := .restores }}
+{{- with .root }}
 {{- $service := printf "%s.%s" .Release.Name .Release.Namespace }}
 {{- $defaults := dict
   "QUORATE_DATA" "/data/node"
@@ -126,6 +167,11 @@ securityContext:
 {{- if .Values.kafka }}
 {{- $_ := set $defaults "QUORATE_KAFKA_LISTEN" "0.0.0.0:9092" }}
 {{- $_ := set $defaults "QUORATE_KAFKA_ADVERTISE" (printf "$(POD_NAME).%s:9092" (include "quorate.domain" .)) }}
+{{- end }}
+{{- if $restores }}
+{{- $_ := merge $defaults (include "quorate.bucketVariables" . | fromYaml) }}
+{{- $_ := set $defaults "RESTORE_URL" .Values.restore.url }}
+{{- $_ := set $defaults "STANDBY" (eq (toString .Values.restore.standby) "true") }}
 {{- end -}}
 {{ include "quorate.container" . }}
 resources: {{ toJson .Values.resources }}
@@ -139,10 +185,15 @@ env:
       fieldRef:
         fieldPath: metadata.labels['topology.kubernetes.io/zone']
   {{- include "quorate.variables" (dict "variables" (mergeOverwrite $defaults .Values.env) "values" .Values) | indent 2 }}
+{{- if $restores }}
+envFrom: {{ include "quorate.bucketSources" (dict "root" . "values" .Values) }}
+{{- else }}
 envFrom: {{ toJson (.Values.envFrom | default list) }}
+{{- end }}
 volumeMounts:
   - {name: data, mountPath: /data}
   - {name: tmp, mountPath: /tmp}
   - {name: scripts, mountPath: /scripts, readOnly: true}
   {{- include "quorate.entries" .Values.extraVolumeMounts | indent 2 }}
+{{- end }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- if .Values.backup.volume }}
 {{- $backup := .Values.backup }}
-{{- $secretName := $backup.secretName | default (.Values.secure | ternary (printf "%s-backup" .Release.Name) "") }}
+{{- $secretName := include "quorate.backupSecret" . }}
 {{- $variables := dict "QUORATE_SERVER" (include "quorate.addresses" .) }}
 {{- if $secretName }}
 {{- $_ := set $variables "QUORATE_CREDENTIALS" "/credentials/backup.json" }}

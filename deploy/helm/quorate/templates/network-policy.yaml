@@ -15,6 +15,10 @@ spec:
             matchLabels: {{- include "quorate.nodeLabels" . | nindent 14 }}
         - podSelector:
             matchLabels: {{- include "quorate.backupLabels" . | nindent 14 }}
+        {{- if (.Values.journal).url }}
+        - podSelector:
+            matchLabels: {{- include "quorate.journalLabels" . | nindent 14 }}
+        {{- end }}
         {{- include "quorate.entries" .Values.networkPolicy.clientsFrom | indent 8 }}
     {{- /* A rule with an empty `from` would admit everybody. Probes need no rule, because they come from the machine. */}}
     {{- with .Values.networkPolicy.httpFrom }}

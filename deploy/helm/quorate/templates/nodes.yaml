@@ -1,3 +1,7 @@
+{{- $restore := .Values.restore | default dict }}
+{{- if and $restore.standby (not $restore.url) }}
+{{- fail "set the value `restore.url` to the bucket and prefix that the standby follows" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -13,10 +17,19 @@ spec:
   template:
     metadata:
       {{- $annotations := merge dict (.Values.podAnnotations | default dict) (dict "kubectl.kubernetes.io/default-container" "node") }}
+      {{- if $restore.url }}
+      {{- /* Amazon EKS would otherwise give the service account's token to both containers. */}}
+      {{- $annotations = merge $annotations (dict "eks.amazonaws.com/skip-containers" "node") }}
+      {{- end }}
       {{- include "quorate.metadata" (dict "root" . "isPod" true "labels" .Values.podLabels "annotations" $annotations) | nindent 6 }}
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
       {{- include "quorate.scheduling" .Values | indent 6 }}
+      {{- if $restore.url }}
+      serviceAccountName: {{ include "quorate.bucketAccount" . | quote }}
+      # Kubernetes copies the name to this older field, which would otherwise keep it after an upgrade has removed it.
+      serviceAccount: {{ include "quorate.bucketAccount" . | quote }}
+      {{- end }}
       # The preStop hook takes up to 60 seconds, and the node up to 25 seconds to hand over its partitions.
       terminationGracePeriodSeconds: 90
       {{- with .Values.spreadOver }}
@@ -34,11 +47,11 @@ spec:
       initContainers:
         - name: format
           command: [sh, /scripts/wait-until-formatted]
-          {{- include "quorate.nodeContainer" . | nindent 10 }}
+          {{- include "quorate.nodeContainer" (dict "root" . "restores" $restore.url) | nindent 10 }}
       containers:
         - name: node
           command: [sh, /scripts/start]
-          {{- include "quorate.nodeContainer" . | nindent 10 }}
+          {{- include "quorate.nodeContainer" (dict "root" .) | nindent 10 }}
           ports:
             - {name: nats, containerPort: 4222}
             - {name: http, containerPort: 8222}
