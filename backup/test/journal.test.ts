@@ -1,6 +1,7 @@
 // The journal of a simulated cluster: its restore points, and what happens when the command or its directory fails.
 import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { metadataKey, shardKey } from '@quorate/node/storage/log/log-entry'
+import { chunksOf, joinChunks } from '@quorate/protocol'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { TestClient } from '../../node/test/node/client.ts'
 import { TestCluster } from '../../node/test/node/cluster.ts'
@@ -117,6 +118,27 @@ test('two commands write two valid chains', () => {
   const points = [one, other, one, other].map((journal) => pointWith(journal, 2))
   expect(points.map((atMs) => recordsAt(one, atMs))).toEqual([5, 7, 9, 11])
   expect(other.objects.length).toBeGreaterThan(3)
+})
+
+test('a point that one command has dated in the future does not hide the later points of another', () => {
+  const yearMs = 365 * 86_400_000
+  const sound = startJournal(cluster)
+  sound.nextPoint()
+  const misled = startJournal(cluster, {
+    disk: sound.disk,
+    takeBackup: () => {},
+    around: (request) => (attempt, done) =>
+      request(attempt, (error, reply) => {
+        if (attempt.verb !== 'backup-cut' || error !== undefined) return done(error, reply)
+        const cut = JSON.parse(Buffer.from(joinChunks(reply!)).toString())
+        const dated = JSON.stringify({ ...cut, timeMs: cut.timeMs + yearMs })
+        done(undefined, chunksOf(Buffer.from(dated)))
+      }),
+  })
+  expect(pointWith(misled, 2)).toBeGreaterThan(sound.pointMs + yearMs / 2)
+  misled.stop()
+  pointWith(sound, 4)
+  expect(recordsAt(sound)).toBe(9)
 })
 
 test('a point builds on the newest backup that does not end after it', () => {

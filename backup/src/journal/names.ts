@@ -88,3 +88,19 @@ export function firstNameAfter(from: BackupFolder, atMs: number): string | undef
   }
   return undefined
 }
+
+/** A wrong clock adds an hour of its own to the journal, so these hours still include the present after two such errors. */
+const recentHours = 3
+
+/** Returns the last restore point of each command that has stored one in the newest hours, newest first. */
+export function lastPointsOfRuns(from: BackupFolder): string[] {
+  const lastOfRun = new Map<string, string>()
+  let hours = 0
+  for (const hour of journalHours(from).reverse()) {
+    const names = namesOfHour(from, hour).filter(isPointName).reverse()
+    for (const name of names) if (!lastOfRun.has(runIdOf(name))) lastOfRun.set(runIdOf(name), name)
+    if (names.length > 0) hours += 1
+    if (hours === recentHours) break
+  }
+  return [...lastOfRun.values()]
+}

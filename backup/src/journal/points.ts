@@ -2,15 +2,17 @@
 // which the journal leads to it. Like reader.ts, this code takes no lock and writes nothing.
 import { metadataKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
+import { bucketOf } from '../files/bucket-access.ts'
 import { orDamage } from '../files/catalog.ts'
 import { type BackupFolder, DamagedFileError, timeOfBackupId } from '../files/layout.ts'
 import { type Backup, backupIds, chooseBackup, openBackup, readBackup } from '../files/reader.ts'
-import { type PointCut, type PointLog, readHeader } from './header.ts'
+import { type PointCut, type PointLog, readHeader, tailBytes } from './header.ts'
 import {
   firstNameAfter,
   hourOf,
   isObjectName,
   lastPointName,
+  lastPointsOfRuns,
   namesOfHour,
   objectPath,
   timeOfName,
@@ -52,7 +54,7 @@ export function choosePoint(from: BackupFolder, choice: PointChoice = {}): Resto
     return { base: baseOf(from, journal), journal }
   }
   if (backupId !== undefined) return { base: openBackup(from, backupId) }
-  const name = lastPointName(from, atMs)
+  const name = atMs === undefined ? latestPointName(from) : lastPointName(from, atMs)
   const point = lastStoredPoint(from, name, atMs)
   if (name !== undefined && atMs !== undefined) checkNoneMissing(from, timeOfPoint(point), atMs)
   return point
@@ -89,6 +91,34 @@ function checkNoneMissing(from: BackupFolder, chosenMs: number, atMs: number): v
   if (namesOfHour(from, hourOf(previous)).includes(previous)) return
   const problem = `is missing; the last restore point before it is ${new Date(chosenMs).toISOString()}, which --at can choose`
   throw new DamagedFileError(objectPath(from, previous), problem)
+}
+
+/**
+ * Returns the name of the point whose cut is the latest, if there is a point. That is the last name, unless two commands
+ * have written at once. One of them may then have seen a wrong clock, or have uploaded a point late, so the last points
+ * of all recent commands are compared by their logs.
+ */
+export function latestPointName(from: BackupFolder): string | undefined {
+  const [newest, ...others] = lastPointsOfRuns(from)
+  if (newest === undefined || others.length === 0) return newest
+  const reads = [newest, ...others].map((name) => ({ path: objectPath(from, name), tailBytes }))
+  bucketOf(from.disk)?.readAhead(reads)
+  let latest = orDamage(() => readPoint(from, newest))
+  if (latest instanceof DamagedFileError) return newest
+  for (const name of others) {
+    const point = orDamage(() => readPoint(from, name))
+    if (!(point instanceof DamagedFileError) && isLaterCut(point.logs, latest.logs)) latest = point
+  }
+  return latest.name
+}
+
+/**
+ * Returns true if the cut `one` was taken after the cut `other`. The partitions decide first, because they show one
+ * instant, while the metadata is read a little later.
+ */
+function isLaterCut(one: readonly PointLog[], other: readonly PointLog[]): boolean {
+  const isPartition = ({ shard }: PointLog): boolean => shardKey(shard) !== metadataKey
+  return !isPartlyAfter(other.filter(isPartition), one) && isPartlyAfter(one, other)
 }
 
 /** Returns the time by which people know a point. `--at` with this time chooses it. */

@@ -11,7 +11,7 @@ import { type Backup, presentIds, readBackup } from '../files/reader.ts'
 import type { ShardWriter } from '../files/shard-writer.ts'
 import type { BackupWriter } from '../files/writer.ts'
 import { isObjectName, lastPointName, timeOfName } from '../journal/names.ts'
-import { baseOf, isPartlyAfter, readPoint } from '../journal/points.ts'
+import { baseOf, isPartlyAfter, latestPointName, readPoint } from '../journal/points.ts'
 import { removeScratch, unpackPoint } from '../journal/unpack.ts'
 import type { FoundLog } from './best-log.ts'
 
@@ -45,7 +45,7 @@ export function storeJournalLogs(
 ): JournalLogs {
   const logs = new Map<ShardKey, FoundLog>()
   const problems: string[] = []
-  let name = lastPointName(writer)
+  let name = latestPointName(writer)
   if (name === undefined) return { logs, point: undefined, problems }
   const { scratch, unpacking = () => {} } = options
   if (scratch === undefined) throw new Error('a scratch directory is needed to read the journal')

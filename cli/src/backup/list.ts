@@ -9,8 +9,8 @@ import {
   readManifestsAhead,
 } from '@quorate/backup/files/reader'
 import type { PointLog } from '@quorate/backup/journal/header'
-import { lastPointName, timeOfName } from '@quorate/backup/journal/names'
-import { hasExpired, type JournalPoint, readPoint } from '@quorate/backup/journal/points'
+import { timeOfName } from '@quorate/backup/journal/names'
+import { hasExpired, type JournalPoint, latestPointName, readPoint } from '@quorate/backup/journal/points'
 import { roughSizeText } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
 import { kafkaTopicName } from '@quorate/protocol/private'
@@ -63,7 +63,7 @@ function list(from: BackupFolder, options: ListOptions): void {
   const ids = backupIds(from)
   readManifestsAhead(from, ids)
   const backups = ids.map((id) => describe(id, () => summaryOf(readBackup(from, id).manifest)))
-  const latest = lastPointName(from)
+  const latest = latestPointName(from)
   if (latest !== undefined && !hasExpired(from, latest)) {
     const point = describe(latest, () => pointSummaryOf(readPoint(from, latest)))
     const later = backups.findIndex(
