@@ -58,6 +58,7 @@ jobs:
           - sim-consumers
           - sim-zones
           - sim-backup
+          - sim-journal
     env:
       KIND: ${{ matrix.kind }}
       # Each run has its own range of 100,000 seeds.

@@ -12,6 +12,7 @@ import { fabricMutants } from './fabric-mutants.ts'
 import { groupMutants } from './group-mutants.ts'
 import { growthMutants } from './growth-mutants.ts'
 import { heldMutants } from './held-mutants.ts'
+import { journalMutants } from './journal-mutants.ts'
 import { kafkaMutants } from './kafka-mutants.ts'
 import { kafkaTransactionMutants } from './kafka-transaction-mutants.ts'
 import { lifeMutants } from './life-mutants.ts'
@@ -35,6 +36,7 @@ export const mutants: readonly Mutant[] = [
   ...timerMutants,
   ...zoneMutants,
   ...backupMutants,
+  ...journalMutants,
   ...kafkaMutants,
   ...kafkaTransactionMutants,
   ...consumerProtocolMutants,

@@ -33,7 +33,13 @@ function firstSeedWithPartition(kind: PlanKind): number {
 }
 
 /** The kinds that the quick tier samples. The plans of the others take several seconds each, so the long tier runs them. */
-export const quickKinds: readonly PlanKind[] = ['sim-mixed', 'sim-groups', 'sim-held', 'sim-kafka']
+export const quickKinds: readonly PlanKind[] = [
+  'sim-mixed',
+  'sim-groups',
+  'sim-held',
+  'sim-kafka',
+  'sim-journal',
+]
 
 export function expectSampleToPass(kind: PlanKind): void {
   const seed = firstSeedWithPartition(kind)
@@ -47,6 +53,7 @@ export function expectSampleToPass(kind: PlanKind): void {
   if (kind === 'sim-held') expect(result.held?.['release']).toBeGreaterThan(0)
   if (kind === 'sim-timers') expect(result.timers?.['ticks']).toBeGreaterThan(0)
   if (kind === 'sim-backup') expect(result.backup?.['records read']).toBeGreaterThan(0)
+  if (kind === 'sim-journal') expect(result.backup?.['restored points']).toBe(1)
   if (kind === 'sim-mistakes') expect(result.mistake?.['second histories']).toBe(1)
   if (kind === 'sim-kafka') {
     expect(result.kafka?.['Produce NONE']).toBeGreaterThan(0)

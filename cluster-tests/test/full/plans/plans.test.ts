@@ -53,6 +53,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   // These seeds draw each of the seven scenes, and then add large records to other plans. Seed 21 has a deploy and a
   // restore, and seed 48 sends 16 MiB. Seed 7420035 has `LogAppendTime`, `fetch.min.bytes` and a changing size limit.
   'sim-consumers': { plansMin: 14, plansMax: 40, chosenSeeds: [21, 48, 7420035] },
+  // These seeds draw each of the three scenes, and then build on other kinds.
+  'sim-journal': { plansMin: 8, plansMax: 30 },
 }
 /**
  * How many plans the full tier runs at least, for the kinds whose floors only the long tier checks. Both tiers run the
@@ -150,6 +152,18 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
       ...['restores of old backups', 'restored records handled', 'dead letters replayed'],
       ...['torn transactions', 'open transactions committed', 'open transactions not committed'],
       ...['open half messages committed', 'open half messages not committed'],
+    ]),
+  }),
+  // Guarantees 93, 94, 95, 96 and 97.
+  'sim-journal': ({ runs }) => ({
+    'backup points': 5 * runs,
+    'backup restored points': runs / 2,
+    ...atLeastOnce('backup', [
+      ...['reports', 'last points', 'partial objects', 'objects that restart a log'],
+      ...['reads ahead of a cut', 'prunings of a bucket', 'prunings of a directory'],
+      ...['faults of requests', 'kills at an operation', 'pauses', 'outages', 'clock jumps'],
+      ...['journals with two writers', 'damaged objects', 'damaged metadata entries'],
+      ...['formats from a standby', 'formats behind a standby', 'power cuts of the standby'],
     ]),
   }),
   // Guarantee 80.

@@ -24,6 +24,8 @@ export const planKindTable = {
   'sim-kafka': 'Kafka producers, readers and groups beside native clients, under all faults',
   'sim-streams': 'plans of sim-kafka with Kafka transactions, compaction and growing topics',
   'sim-consumers': 'plans of sim-kafka with the consumer protocol of KIP-848 and large records',
+  'sim-journal':
+    'plans of other kinds with a continuous backup, of which a random point is restored',
 } as const satisfies Readonly<Record<string, string>>
 
 export type PlanKind = keyof typeof planKindTable

@@ -15,6 +15,7 @@ import { withDrawnEvictions } from './eviction-plans.ts'
 import { overFabric } from './fabric-plans.ts'
 import { groupPlans } from './group-plans.ts'
 import { heldPlans } from './held-plans.ts'
+import { journalSceneOf, kindsUnderJournal, withJournal } from './journal-plans.ts'
 import { kafkaSceneOf, kindsUnderKafka, withKafka } from './kafka-plans.ts'
 import { longPlans } from './long-plans.ts'
 import { membershipPlans } from './membership-plans.ts'
@@ -43,6 +44,7 @@ type Overlay =
   | 'sim-kafka'
   | 'sim-streams'
   | 'sim-consumers'
+  | 'sim-journal'
 
 const drawings: Readonly<Record<Exclude<PlanKind, Overlay>, Drawing>> = {
   sim: planArbitrary,
@@ -82,6 +84,7 @@ const seedsApart = 1_000_003
 /** Returns the plan that a seed of `kind` builds on. The seeds take the kinds before `kind` in turn. */
 function basePlanOfSeed(seed: number, kind: PlanKind): Plan {
   if (seed % soakEvery === 0) return drawnPlan(seed / soakEvery, 'sim-life')
+  if (kind === 'sim-journal') return planInTurn(seed, kindsUnderJournal)
   const kinds = planKinds.slice(0, planKinds.indexOf(kind)).filter((each) => each !== 'sim-life')
   return planInTurn(seed, kinds)
 }
@@ -103,6 +106,8 @@ function drawnPlan(seed: number, kind: PlanKind = 'sim'): Plan {
   if (kind === 'sim-timers') return draw(withTimers(basePlanOfSeed(seed, kind), seed), seed)
   if (kind === 'sim-backup')
     return backupSceneOf(seed) ?? draw(withBackups(basePlanOfSeed(seed, kind)), seed)
+  if (kind === 'sim-journal')
+    return journalSceneOf(seed) ?? draw(withJournal(basePlanOfSeed(seed, kind)), seed)
   if (kind === 'sim-kafka')
     return kafkaSceneOf(seed) ?? draw(withKafka(planInTurn(seed, kindsUnderKafka), seed), seed)
   if (kind === 'sim-streams') {

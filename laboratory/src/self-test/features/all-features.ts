@@ -7,6 +7,7 @@ import type { FeatureList } from './feature.ts'
 import { groupFeature } from './group-traffic.ts'
 import { growthFeature } from './growth-traffic.ts'
 import { heldFeature } from './held-traffic.ts'
+import { journalFeature } from './journal-run.ts'
 import { kafkaFeature } from './kafka-run.ts'
 import { largeFeature } from './large-traffic.ts'
 import { mistakeFeature } from './mistake-run.ts'
@@ -33,6 +34,7 @@ export const allFeatures: FeatureList = {
     zoneFeature,
     largeFeature,
     backupFeature,
+    journalFeature,
     searchFeature,
     topicChurnFeature,
     remadeTopicFeature,
@@ -43,7 +45,9 @@ export const allFeatures: FeatureList = {
     prepare: [kafkaFeature, growthFeature, compactionFeature, timerFeature],
     // A fault plan with backups may lose a majority of its nodes here, and the other traffic must still run then.
     stop: [backupFeature],
+    // The journal ends first, because the other features may wait for minutes, in which it would store hundreds of points.
     finish: [
+      journalFeature,
       zoneFeature,
       kafkaFeature,
       groupFeature,

@@ -1,27 +1,23 @@
 // Carries out the field `backup` of a fault plan. It takes online backups during the faults and after healing, may lose
 // a majority of the nodes, and at the end restores one backup onto new clusters.
-import { simulatedEpochMs } from '@quorate/actors/testing'
 import type { Backup } from '@quorate/backup/files/reader'
-import type { CommitHistory } from '../../simulator/checkers/commit-history.ts'
 import { BackupWitness } from '../../simulator/cluster/backup-witness.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import type { Damages } from '../../simulator/cluster/damage.ts'
-import { TimerWitness } from '../../simulator/cluster/timer-witness.ts'
 import { losses, type PlanBackup } from '../../simulator/plan/plan-backup.ts'
-import { imageOf } from '../checkers/backup-image.ts'
 import { BackupMachine } from './backup-machine.ts'
-import { CompactionTraffic } from './compaction-traffic.ts'
 import type { Feature, FeatureContext, FeatureCounters, FeatureHooks } from './feature.ts'
-import { KafkaRun } from './kafka-run.ts'
 import { MajorityLoss } from './majority-loss.ts'
-import { type ContinuedTraffic, runRestored } from './restored-run.ts'
+import { type ContinuedTraffic, continuedTraffic, restoreInTurn } from './restored-run.ts'
 
 /** A power cut hits a backup at most this long after its start. */
 const powerCutMsMax = 100
 const levelWaitMs = 10_000
 
-export const backupFeature: Feature = (context) =>
-  context.plan.backup && new SimulatedBackups(context, context.plan.backup)
+export const backupFeature: Feature = (context) => {
+  const { backup, journal } = context.plan
+  return backup && journal === undefined ? new SimulatedBackups(context, backup) : undefined
+}
 
 class SimulatedBackups implements FeatureHooks {
   readonly witness: BackupWitness
@@ -43,10 +39,7 @@ class SimulatedBackups implements FeatureHooks {
 
   constructor({ cluster, damages, earlier }: FeatureContext, plan: PlanBackup) {
     this.witness = cluster.witness(BackupWitness)
-    this.#traffic = {
-      kafka: earlier.find((each) => each instanceof KafkaRun),
-      compaction: earlier.find((each) => each instanceof CompactionTraffic),
-    }
+    this.#traffic = continuedTraffic(earlier)
     this.#damages = damages
     this.#cluster = cluster
     this.#plan = plan
@@ -90,45 +83,13 @@ class SimulatedBackups implements FeatureHooks {
     if (last === undefined && isWhole && cluster.away.size === 0)
       return [`the healed cluster cannot be backed up: ${machine.failure}`]
     const backup = early ?? last
-    return backup === undefined ? [] : this.#restore(backup)
+    if (backup === undefined) return []
+    const choice = { backupId: backup.manifest.id }
+    return restoreInTurn(cluster, { ...this.#traffic, backup, choice, count: this.#count })
   }
 
   counters(): FeatureCounters {
     return { backup: this.#tally }
-  }
-
-  #restore(backup: Backup): string[] {
-    const { simulation } = this.#cluster
-    const timers = this.#cluster.witness(TimerWitness)
-    const { restores, ageMs, nodes } = this.#plan
-    const siblings: CommitHistory[] = []
-    if (restores === 0) return []
-    this.witness.now()
-    const order = {
-      before: imageOf(backup),
-      old: this.witness.history,
-      siblings,
-      count: this.#count,
-    }
-    // A restore assumes that its clock is not behind any that the old cluster has used.
-    const ends = backup.manifest.shards.map(({ end }) => end.appendTimeMs)
-    let timeMs = Math.max(
-      timers.trueMs,
-      this.witness.history.latestMs,
-      backup.manifest.timeMs,
-      ...ends,
-    )
-    timeMs += ageMs
-    while (siblings.length < restores) {
-      this.#cluster.trace('phase', { name: `backup ${backup.manifest.id} is restored` })
-      const restored = runRestored(this.#cluster, { ...order, ...this.#traffic, timeMs })
-      simulation.note(`restored ${restored.simulation.hash}`)
-      if (restored.violated) return restored.violations.map((text) => `after a restore, ${text}`)
-      this.#count(siblings.length === 0 ? `restores onto ${nodes}` : 'second restores')
-      siblings.push(restored.witness(BackupWitness).history)
-      timeMs = simulatedEpochMs + Math.ceil(restored.simulation.nowMs)
-    }
-    return []
   }
 
   #beginLater(): void {

@@ -70,7 +70,8 @@ const countedAcks = 100
 /** Whether the run tested enough to be meaningful, regardless of whether it passed. */
 export function counts(result: RunSummary): boolean {
   const enough = result.simulatedMs >= countedMs && result.acked >= countedAcks
-  return enough && effects(result) > 0
+  const lacksPoint = result.backup?.['journals'] === 1 && !result.backup['restored points']
+  return enough && effects(result) > 0 && !lacksPoint
 }
 
 /** Returns the total number of steps that took effect. */

@@ -2,7 +2,8 @@
 // backup must show one real instant. An entry takes effect when its partition's leader applies it, so each partition
 // stands at an index from that moment until the leader applies the next. Guarantee 72.
 
-import { type BackupManifest, type BackupShard, shardName } from '@quorate/backup/files/manifest'
+import { shardName } from '@quorate/backup/files/manifest'
+import type { PointLog } from '@quorate/backup/journal/header'
 import { changesOf } from '@quorate/node/partition/parts/change-codec'
 import { sameChain } from '@quorate/node/storage/log/chain'
 import { batchesOf } from '@quorate/node/storage/log/compound-entry'
@@ -101,7 +102,10 @@ export class CommitHistory {
   }
 
   /** Checks that a consistent backup shows the cluster as it was at one instant after `started`. */
-  checkCut({ id, shards }: BackupManifest, started: HistoryPoint): string[] {
+  checkCut(
+    { id, shards }: { readonly id: string; readonly shards: readonly PointLog[] },
+    started: HistoryPoint,
+  ): string[] {
     const wrong: string[] = []
     let latest = { at: started, what: 'the backup began' }
     let firstLeftOut: { readonly at: HistoryPoint; readonly what: string } | undefined
@@ -125,7 +129,7 @@ export class CommitHistory {
     return wrong.map((text) => `backup ${id} ${text}`)
   }
 
-  #isCommitted({ shard, end }: BackupShard): boolean {
+  #isCommitted({ shard, end }: PointLog): boolean {
     const entry = this.logs.get(shardKey(shard))?.get(end.index)
     return entry !== undefined && sameChain(entry.chain, end.chain)
   }

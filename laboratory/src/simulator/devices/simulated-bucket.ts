@@ -74,6 +74,8 @@ export class SimulatedBucket {
   clockOffsetMs = 1_700_000_000_000
   /** Called just before a request takes effect. A test can run another process in it, as if this one were paused. */
   beforeEffect: ((request: StoreRequest) => void) | undefined
+  /** Called as soon as an upload or a deletion has taken effect. */
+  afterEffect: ((request: StoreRequest) => void) | undefined
   /** The changes that will take effect late, oldest first. */
   readonly #late = new Set<() => void>()
 
@@ -147,6 +149,7 @@ export class SimulatedBucket {
     if (request.kind === 'put')
       this.objects.set(request.key, { bytes: body, storedAtMs: this.nowMs })
     if (request.kind === 'delete') this.objects.delete(request.key)
+    if (request.kind !== 'get') this.afterEffect?.(request)
     const bytes = this.objects.get(request.key)?.bytes
     if (request.kind !== 'get' || bytes === undefined) return { value: undefined }
     const { length, start = Math.max(0, bytes.byteLength - length) } = request.range

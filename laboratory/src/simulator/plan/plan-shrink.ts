@@ -21,6 +21,7 @@ import {
   tameVersion,
 } from './plan-features.ts'
 import { tameGrowth } from './plan-growth.ts'
+import { tameJournal } from './plan-journal.ts'
 import { tameKafka } from './plan-kafka.ts'
 import { tameLarge } from './plan-large.ts'
 import { limitNames, type PlanLimitName } from './plan-limits.ts'
@@ -196,6 +197,7 @@ function inSection<
     | 'users'
     | 'timers'
     | 'backup'
+    | 'journal'
     | 'mistake'
     | 'fabric'
     | 'growth'
@@ -244,6 +246,7 @@ const tamings: readonly ((plan: Plan) => Plan)[] = [
   ({ large: _, ...plan }) => plan,
   ...inSection('large', tameLarge),
   ...inSection('backup', tameBackup),
+  ...inSection('journal', tameJournal),
   ...inSection('kafka', tameKafka),
   (plan) =>
     plan.kafka?.fetchMinBytes ? { ...plan, kafka: { ...plan.kafka, fetchMinBytes: 1 } } : plan,

@@ -16,6 +16,7 @@ import { evictionFields, type PlanEvictions } from './plan-evictions.ts'
 import { fabricFields, type PlanFabric } from './plan-fabric.ts'
 import { combinedSchema } from './plan-features.ts'
 import { growthFields, type PlanGrowth } from './plan-growth.ts'
+import { journalFields, type PlanJournal } from './plan-journal.ts'
 import { kafkaFields, type PlanKafka } from './plan-kafka.ts'
 import { largeFields, type PlanLarge } from './plan-large.ts'
 import { limitFields, type PlanLimits } from './plan-limits.ts'
@@ -180,6 +181,8 @@ const planFields = {
   large: s.optional(section<PlanLarge>(largeFields)),
   /** Backups, the loss of a majority, and restores onto new clusters. Defaults to none. */
   backup: s.optional(section<PlanBackup>(backupFields)),
+  /** A continuous backup, which replaces the online backups of `backup`. It needs `backup`. Defaults to none. */
+  journal: s.optional(section<PlanJournal>(journalFields)),
   /** Makes nodes and clients reach each other through a simulated NATS cluster. By default they connect directly. */
   fabric: s.optional(section<PlanFabric>(fabricFields)),
   /** Puts the nodes into zones. By default they have none. */
@@ -265,6 +268,8 @@ function sectionsProblem(plan: Plan): string | undefined {
     return '"large" needs "kafka", which has the settings of its Kafka clients'
   if (backup && backup.loss !== losses.none && nodes === 1)
     return '"backup.loss" needs 3 or 5 nodes, so that one of them survives'
+  if (plan.journal && backup?.loss !== losses.none)
+    return '"journal" needs "backup", which has its restores, and cannot be used with "backup.loss"'
   // The checks need a second node, and compare the records on its disk before and after the mistake.
   const deletes = settings.retentionBytes > 0 || settings.retentionMs !== undefined
   if (plan.mistake && (nodes === 1 || deletes))
