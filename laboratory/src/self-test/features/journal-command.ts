@@ -155,6 +155,7 @@ export class JournalCommand {
         ...{ runId: running.runId, everyMs: plan.everyMs, reportEveryMs: 2 * plan.everyMs },
         ...{ backupEveryMs: plan.backupEveryMs, objectBytesMax: plan.objectBytesMax || undefined },
         prunes: plan.keepMs + plan.keep > 0,
+        wallMs: () => host.wallMs(),
         request: this.#watched(running),
         takeBackup: (done) => this.#takeBackup(running, done),
         warn: (warning) => this.#trace({ warning }),
