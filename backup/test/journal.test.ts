@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { TestClient } from '../../node/test/node/client.ts'
 import { TestCluster } from '../../node/test/node/cluster.ts'
 import { readEntries } from '../src/files/data-file.ts'
-import type { BackupFolder } from '../src/files/layout.ts'
+import { type BackupFolder, manifestPath } from '../src/files/layout.ts'
 import { type Backup, backupIds, openBackup } from '../src/files/reader.ts'
 import { readHeader } from '../src/journal/header.ts'
 import { isPointName, journalNames, objectPath } from '../src/journal/names.ts'
@@ -139,6 +139,19 @@ test('a point that one command has dated in the future does not hide the later p
   misled.stop()
   pointWith(sound, 4)
   expect(recordsAt(sound)).toBe(9)
+})
+
+test('a command makes the backup durable on which it builds, because a killed run may not have', () => {
+  const first = startJournal(cluster, { disk: device.process() })
+  first.nextPoint()
+  first.stop()
+  const { disk, folder } = first
+  const path = manifestPath(first, backupIds(first)[0]!)
+  disk.renameSync(path, `${path}.aside`)
+  disk.syncFolderSync(`${folder}/manifests`)
+  disk.renameSync(`${path}.aside`, path)
+  pointWith(startJournal(cluster, { disk }), 2)
+  expect(recordsAt({ disk: device.syncedView(), folder })).toBe(5)
 })
 
 test('a point builds on the newest backup that does not end after it', () => {

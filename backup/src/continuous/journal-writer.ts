@@ -15,7 +15,7 @@ import { type LogMark, logBeginMark } from '@quorate/node/storage/log/log-view'
 import { bucketOf } from '../files/bucket-access.ts'
 import { checkContinuation, markAfter } from '../files/data-file.ts'
 import { HashedFile } from '../files/hashed-file.ts'
-import { type BackupFolder, temporaryName, writing } from '../files/layout.ts'
+import { type BackupFolder, manifestsName, temporaryName, writing } from '../files/layout.ts'
 import type { DataFile } from '../files/manifest.ts'
 import { namesIn } from '../files/reader.ts'
 import { encodeHeader, type PointCut, type PointLog } from '../journal/header.ts'
@@ -200,7 +200,8 @@ export class JournalWriter {
     for (const name of namesIn(options, journal)) {
       if (name.endsWith(temporarySuffix)) disk.removeSync(`${journal}/${name}`)
     }
-    // A killed command may not have synced the name of its last object.
+    // A killed command may not have synced the name of its last backup or its last object.
+    disk.syncFolderSync(`${folder}/${manifestsName}`)
     if (this.#previous !== undefined) disk.syncFolderSync(hourPath(options, hourOf(this.#previous)))
   }
 

@@ -56,7 +56,9 @@ export function choosePoint(from: BackupFolder, choice: PointChoice = {}): Resto
   if (backupId !== undefined) return { base: openBackup(from, backupId) }
   const name = atMs === undefined ? latestPointName(from) : lastPointName(from, atMs)
   const point = lastStoredPoint(from, name, atMs)
-  if (name !== undefined && atMs !== undefined) checkNoneMissing(from, timeOfPoint(point), atMs)
+  // A backup may be chosen although it is dated before `name`. The objects before that name may have been pruned.
+  if (name !== undefined && atMs !== undefined)
+    checkNoneMissing(from, Math.max(timeOfPoint(point), timeOfName(name)), atMs)
   return point
 }
 
