@@ -1,10 +1,10 @@
 // Checks what a continuous backup stores and reports. It learns of each file at the moment when readers can see it,
 // and of each cut from the requests of the commands. Guarantees 93, 94 and 95.
-import { dataPath, isBackupId, manifestPath } from '@quorate/backup/files/layout'
+import { dataPath, isBackupId } from '@quorate/backup/files/layout'
 import { type BackupManifest, filesOf } from '@quorate/backup/files/manifest'
 import { type BackupFolder, readBackup } from '@quorate/backup/files/reader'
 import { type ObjectHeader, type PointLog, readHeader } from '@quorate/backup/journal/header'
-import { isObjectName, objectPath, timeOfName } from '@quorate/backup/journal/names'
+import { isObjectName, lastPointName, objectPath, timeOfName } from '@quorate/backup/journal/names'
 import {
   baseOf,
   choosePoint,
@@ -108,6 +108,7 @@ export class JournalLedger {
   audit(names: readonly string[]): void {
     const from = this.#context.target.durable()
     this.#checkDefault(this.#context.target.visible(), 'a reported point is lost:')
+    this.#checkDefault(from, 'a power cut could take a reported point:')
     for (const name of names) {
       this.#context.count('audited points')
       this.#guarded(`the point ${name} has not expired, but`, () => {
@@ -178,9 +179,9 @@ export class JournalLedger {
     return this.#firstLost([...this.#pathsOf(from, base), ...paths])
   }
 
-  #pathsOf(from: BackupFolder, { id, shards }: BackupManifest): string[] {
-    const data = shards.flatMap(filesOf).map(({ sha256 }) => dataPath(from, sha256))
-    return [manifestPath(from, id), ...data]
+  /** The manifest is not among these paths, because it has been read from the view that is being checked. */
+  #pathsOf(from: BackupFolder, { shards }: BackupManifest): string[] {
+    return shards.flatMap(filesOf).map(({ sha256 }) => dataPath(from, sha256))
   }
 
   #firstLost(paths: readonly string[]): string | undefined {
@@ -188,9 +189,11 @@ export class JournalLedger {
     return lost && `it needs ${lost}, which is not stored`
   }
 
-  /** The time of a point must choose that point, another one with the same time, or a backup that is no older. */
+  /** The time of a point must choose that point, or a backup that is no older. */
   #wrongChoiceAt(from: BackupFolder, name: string): string | undefined {
     const atMs = timeOfName(name)
+    // Wrong clocks can give the points of two commands one time, which can then choose only one of them.
+    if (lastPointName(from, atMs) !== name) return undefined
     const chosen = choosePoint(from, { atMs })
     const isOlder = timeOfPoint(chosen) < atMs && this.#isBehind(logsOfPoint(chosen), name)
     if (timeOfPoint(chosen) <= atMs && !isOlder) return undefined
@@ -212,7 +215,7 @@ export class JournalLedger {
       const [old] = this.#context.history.checkCut(chosen, reported)
       if (old !== undefined) return `the default choice is too old, because ${old}`
       if (name !== undefined) return this.#lacking(from, manifest, name, 1)
-      return this.#firstLost(this.#pathsOf(from, manifest).slice(1))
+      return this.#firstLost(this.#pathsOf(from, manifest))
     })
   }
 

@@ -68,7 +68,7 @@ export class JournalCommand {
   readonly client: SimulatedClient
   /** If true, the command is started again after it has ended. */
   isSupervised = true
-  /** The moment at which the last round began whose point is stored. */
+  /** The moment at which the last round began whose point is stored. It is undefined once the process is ending. */
   upToDate: HistoryPoint | undefined
   /** The last obstacle or error. */
   failure = 'it makes no progress'
@@ -109,6 +109,7 @@ export class JournalCommand {
     const running = this.#process
     if (running === undefined || running.finishing !== undefined || this.client.host.paused) return
     running.finishing = this.#witness.now()
+    this.upToDate = undefined
     this.killChild()
     running.journal?.finish()
   }
@@ -119,6 +120,7 @@ export class JournalCommand {
     const running = this.#process
     if (this.client.host.crashed) return
     this.#process = undefined
+    this.upToDate = undefined
     if (lock.holder?.command === this) lock.holder = undefined
     this.client.crash()
     running?.access.close()
@@ -166,7 +168,8 @@ export class JournalCommand {
         upToDate: () => {
           running.isBetweenRounds = true
           count('rounds')
-          this.upToDate = ledger.reported(running.runId, running.cutMs, 'a round')
+          const started = ledger.reported(running.runId, running.cutMs, 'a round')
+          if (running.finishing === undefined) this.upToDate = started
         },
       },
       (outcome) => {

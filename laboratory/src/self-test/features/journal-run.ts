@@ -1,7 +1,7 @@
 // Carries out the field `journal` of a fault plan. A continuous backup runs during the faults, must resume after
 // healing, and is then stopped. At the end, a random point of it is restored onto new clusters.
 import type { BackupFolder } from '@quorate/backup/files/reader'
-import { timeOfName } from '@quorate/backup/journal/names'
+import { lastPointName, timeOfName } from '@quorate/backup/journal/names'
 import { choosePoint, type PointChoice, timeOfPoint } from '@quorate/backup/journal/points'
 import { unpackPoint } from '@quorate/backup/journal/unpack'
 import { verifyPoint } from '@quorate/backup/replay/verify'
@@ -175,11 +175,12 @@ class SimulatedJournal implements FeatureHooks {
     this.#ledger.audit(chosen)
   }
 
-  /** Restores a point by its time, as users do. It uses the name instead if the time chooses a backup. */
+  /** Restores a point by its time, as users do. It uses the name instead if the time chooses something else. */
   #restore(name: string, scratch: BackupFolder): string[] {
     const from = this.#target.unreliable()
     const byTime = { atMs: timeOfName(name) }
-    const choice: PointChoice = choosePoint(from, byTime).journal ? byTime : { backupId: name }
+    const isChosen = lastPointName(from, byTime.atMs) === name && choosePoint(from, byTime).journal
+    const choice: PointChoice = isChosen ? byTime : { backupId: name }
     const point = choosePoint(from, choice)
     const backup = unpackPoint(point, { scratch })
     const standby = this.#standby
