@@ -62,5 +62,6 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
 export const journalMutants: readonly Mutant[] = bugs.map((bug) => ({
   ...bug,
   kind: 'sim-journal',
-  budget: { plans: 10, cpuSeconds: 30 },
+  // The scenes return every 50 seeds, and two of these bugs show in only some runs of their scene.
+  budget: { plans: 210, cpuSeconds: 900 },
 }))

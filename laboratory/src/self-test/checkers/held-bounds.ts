@@ -38,6 +38,7 @@ const absenceMs = 300_000
  */
 const consumeMs = 60_000
 const closeMs = 30_000
+const farMs = 1_200_000
 
 export function* debtsOf(account: HeldAccount, conditions: DebtConditions): Generator<Debt> {
   const logs = [...account.logs.values()].filter(({ topicId }) => !account.terms.isGone(topicId))
@@ -88,6 +89,8 @@ function* ofShare(
 function* ofDelays(log: LogAccount, { wallMs, releaseMs }: DebtConditions): Generator<Debt> {
   for (const { sent, dueMs, isCancelled } of log.delayed.values()) {
     if (isCancelled || sent.readable) continue
+    // A clock that was far ahead has made the record due after the end of any run.
+    if (log.hasJumped && dueMs > wallMs + farMs) continue
     yield [`${sent.mark} is due, but not readable`, wallMs < dueMs ? later : releaseMs]
   }
 }
