@@ -161,7 +161,10 @@ async function startStandby({ standby: _, backup, data, ...others }: FormatOptio
     throw new UsageError('give --standby with --backup and --data')
   const { interruption } = await import('../common/connection.ts')
   const signal = interruption()
-  await (await import('./standby.ts')).runStandby(backup, resolve(data), signal)
+  const { runStandby } = await import('./standby.ts')
+  const { freezeYoungGeneration } = await import('@quorate/node/runtime/v8-flags.io')
+  freezeYoungGeneration()
+  await runStandby(backup, resolve(data), signal)
 }
 
 /** Writes the plan of a new cluster, or formats one data directory from a plan. Only `askPeers` uses the network. */

@@ -85,6 +85,15 @@ export function setV8Flags(meter: MemoryMeter, processBytes: number): void {
   updateAfterCollections('--semi-space-growth-factor', semiSpaceGrowthFactor)
 }
 
+/**
+ * Stops the young generation from growing, in a command that reads many records. Buffers that have died are then freed
+ * sooner too. Call it after the command's modules are loaded, when the young generation has a useful size.
+ */
+export function freezeYoungGeneration(): void {
+  if (measuredVersion.test(process.versions.node))
+    setFlagsFromString('--semi-space-growth-factor=1')
+}
+
 let hasManyReplicas = false
 
 /** Sets `manyReplicasFlags` for the rest of the process, once `count` is large. Code that is already optimized stays so. */
