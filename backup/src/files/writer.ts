@@ -61,7 +61,7 @@ export interface FoundDamage {
   readonly isRepaired: boolean
 }
 
-const defaultFileBytesMax = 32 * 1024 * 1024
+export const defaultFileBytesMax = 32 * 1024 * 1024
 /** The number of unfinished files above which the oldest is completed, to bound the use of file descriptors. */
 const openFilesMax = 64
 const catalogWritesMax = 3

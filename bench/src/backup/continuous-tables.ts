@@ -1,4 +1,5 @@
 // The results of the benchmark of a continuous backup, and their tables.
+import { defaultFileBytesMax } from '@quorate/backup/files/writer'
 import type { ReportTable } from '../report.ts'
 import { median, medianInterval, rounded, thousands } from '../statistics.ts'
 import { everySeconds } from './running-backup.ts'
@@ -7,14 +8,13 @@ import type { Turn } from './turn.ts'
 export interface LongTurn {
   readonly sends: Turn
   /** The age of the newest stored restore point, sampled at a fixed interval. */
-  readonly ages: readonly { readonly ageMs: number; readonly isDuringFullBackup: boolean }[]
+  readonly agesMs: readonly number[]
   /** The time in the name of each journal object that was stored during the turn, in ascending order. */
   readonly objectTimesMs: readonly number[]
-  /** The number of data files of the full backup that was taken under load. It is undefined if none was completed. */
-  readonly fullBackupFiles: number | undefined
-  readonly peakBytes: { readonly command: number; readonly child: number }
-  /** The CPU time of the command and its child. */
+  readonly peakBytes: number
   readonly commandSeconds: number
+  /** A full backup of the turn's records, which is taken after the sends have ended. */
+  readonly fullBackup: { readonly files: number; readonly peakBytes: number }
   readonly log: string
 }
 
@@ -28,30 +28,47 @@ export interface SenderPair {
 
 const dayMs = 86_400_000
 
-export function longTurnTable(turn: LongTurn): ReportTable {
-  const { sends, ages, objectTimesMs, fullBackupFiles, peakBytes } = turn
-  const ageP99 = (isDuring: boolean): string => {
-    const sampled = ages.filter(({ isDuringFullBackup }) => isDuringFullBackup === isDuring)
-    const sorted = sampled.map(({ ageMs }) => ageMs).sort((one, other) => one - other)
-    return rounded((sorted[Math.ceil(0.99 * sorted.length) - 1] ?? Number.NaN) / 1000, 1)
-  }
+function ageP99({ agesMs }: LongTurn): string {
+  const sorted = agesMs.toSorted((one, other) => one - other)
+  return rounded((sorted[Math.ceil(0.99 * sorted.length) - 1] ?? Number.NaN) / 1000, 1)
+}
+
+function objectsPerDay({ objectTimesMs }: LongTurn): string {
   const spanMs = (objectTimesMs.at(-1) ?? 0) - (objectTimesMs[0] ?? 0)
-  const objectsPerDay = ((objectTimesMs.length - 1) * dayMs) / spanMs
-  const mebibytes = (bytes: number): string => (bytes === 0 ? '–' : thousands(bytes / 1024 ** 2))
+  return spanMs > 0 ? thousands(((objectTimesMs.length - 1) * dayMs) / spanMs) : '–'
+}
+
+/** A daily backup stores each record once more. It needs at least this many files if all of them are full. */
+function filesPerDay({ sends }: LongTurn): string {
+  return thousands((sends.perSecond * 1024 * (dayMs / 1000)) / defaultFileBytesMax)
+}
+
+export function longTurnTable(turns: readonly LongTurn[]): ReportTable {
+  const row = (name: string, goal: string, of: (turn: LongTurn) => string): string[] => [
+    name,
+    ...turns.map(of),
+    goal,
+  ]
+  const mebibytes = (bytes: number): string => thousands(bytes / 1024 ** 2)
   return {
-    title: `A continuous backup with --every ${everySeconds}s, during ${thousands(sends.seconds)} s of ${thousands(sends.perSecond)} sends/s of 1 KiB to 100 partitions`,
-    columns: ['measure', 'value', 'goal'],
+    title: `A continuous backup with --every ${everySeconds}s, during sends of 1 KiB to 100 partitions`,
+    columns: ['measure', 'a tenth of the highest rate', 'half of the highest rate', 'goal'],
     rows: [
-      ['Age of the newest point between full backups, p99 in s', ageP99(false), '7'],
-      ['Age of the newest point during a full backup, p99 in s', ageP99(true), '7'],
-      ['Journal objects per day', spanMs > 0 ? thousands(objectsPerDay) : '–', '20,000'],
-      ['Data files of one full backup', `${fullBackupFiles ?? '–'}`, ''],
-      ['Peak memory of the command, in MiB', mebibytes(peakBytes.command), '300'],
-      ['Peak memory of its child for the full backup, in MiB', mebibytes(peakBytes.child), '300'],
-      ['CPU of both, in cores', rounded(turn.commandSeconds / sends.seconds), ''],
-      ['Failed sends', `${sends.failed}`, '0'],
+      row('Sends/s', '', ({ sends }) => thousands(sends.perSecond)),
+      row('Failed sends', '0', ({ sends }) => `${sends.failed}`),
+      row('Age of the newest point, p99 in s', '7', ageP99),
+      row('Journal objects per day', '20,000', objectsPerDay),
+      row('Files of full backups per day, calculated', '', filesPerDay),
+      row('Files of a full backup of this turn', '', ({ fullBackup }) => `${fullBackup.files}`),
+      row('Peak memory of the command, in MiB', '300', ({ peakBytes }) => mebibytes(peakBytes)),
+      row('Peak memory of a full backup, in MiB', '300', (turn) =>
+        mebibytes(turn.fullBackup.peakBytes),
+      ),
+      row('CPU of the command, in cores', '', (turn) =>
+        rounded(turn.commandSeconds / turn.sends.seconds),
+      ),
     ],
-    note: 'The command and the S3 server have the same priority as the nodes. A full backup starts after 1 GiB of journal.',
+    note: 'The command and the S3 server have the same priority as the nodes. The ages are those between full backups.',
   }
 }
 
@@ -93,6 +110,6 @@ export function senderTable(pairs: readonly SenderPair[]): ReportTable {
     title: 'Sends without and with a continuous backup',
     columns: ['measure', 'without', 'with', 'ratio', '95% interval'],
     rows,
-    note: 'The goals are a p50 ratio of at most 1.05 at half of the highest rate, and a ratio of at least 0.80 for the highest rate. The command and the S3 server have the lowest priority, so the ratios count only if the newest point is recent. The interval needs at least six rounds.',
+    note: 'The goals are a p50 ratio of at most 1.05 at half of the highest rate, and a ratio of at least 0.80 for the highest rate. The command and the S3 server have the lowest priority at half of the rate, and the normal one at the highest rate. If the newest point is older than 5 s after a turn, the backup had not finished its round, and the ratios understate its cost. The interval needs at least six rounds.',
   }
 }

@@ -1,14 +1,15 @@
-// Measures a continuous backup to a bucket, with 100 busy partitions. One long turn gives the age of the newest restore
-// point, the uploads and the memory. Short turns with and without the backup then alternate, to show what it costs senders.
+// Measures a continuous backup to a bucket, with 100 busy partitions. Long turns give the age of the newest restore point,
+// the uploads and the memory. Short turns with and without the backup then alternate, to show what it costs senders.
 //
 // The command and the S3 server belong on other machines. Their files are therefore kept in memory, away from the nodes'
-// disk, and they have the lowest scheduling priority while senders are compared.
+// disk, and they have the lowest scheduling priority while latencies are compared. At the highest rate they keep the
+// normal priority, because they would otherwise get no CPU and copy nothing.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { timeOfName } from '@quorate/backup/journal/names'
 import { areS3ServersInstalled, PlannedCluster, startS3Server } from '@quorate/cluster-tests'
 import { cpuSeconds, lowerPriority, peaksWithChildren } from '../process-usage.ts'
-import { type BenchmarkResult, tableText } from '../report.ts'
+import type { BenchmarkResult } from '../report.ts'
 import { thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
 import { type LongTurn, longTurnTable, type SenderPair, senderTable } from './continuous-tables.ts'
@@ -25,14 +26,15 @@ export interface ContinuousBenchOptions {
   /** The number of pairs of turns at half of the highest rate. There are a third as many at the highest rate. */
   readonly rounds: number
   readonly warmUpSeconds: number
-  /** The long turn ends after this time, or when a full backup has been taken under load. The default is 90 seconds. */
+  /** The default is 45 seconds. */
   readonly longTurnSeconds?: number | undefined
 }
 
 const partitions = 100
 const unpaced = Number.POSITIVE_INFINITY
-/** A short turn has two cuts. */
-const turnMs = 2 * everySeconds * 1000
+/** A short turn measures one interval. It begins just before the first cut that finds a whole interval's records. */
+const turnMs = everySeconds * 1000
+const leadInMs = turnMs - 200
 /** The bucket is listed at this interval, so an age is overstated by at most this much. */
 const listEveryMs = 200
 
@@ -53,27 +55,26 @@ export async function continuousBackup(options: ContinuousBenchOptions): Promise
   stack.defer(() => cluster.stop())
   const target = { cluster, client: await cluster.connect(), partitions }
   const raw = await whileNodesRun(cluster, () =>
-    measured(target, { store, temporaryFolder }, options),
+    measured(target, { store, prefix: 'short', temporaryFolder }, options),
   )
-  return { tables: [longTurnTable(raw.longTurn), senderTable(raw.senderPairs)], raw }
+  return { tables: [longTurnTable(raw.longTurns), senderTable(raw.senderPairs)], raw }
 }
 
 async function measured(
   target: TurnTarget,
   to: BenchBucket,
-  { rounds, warmUpSeconds, longTurnSeconds = 90 }: ContinuousBenchOptions,
-): Promise<{ longTurn: LongTurn; senderPairs: SenderPair[] }> {
-  await turn(target, unpaced, () => sleep(warmUpSeconds * 1000))
-  const half = (await turn(target, unpaced, () => sleep(warmUpSeconds * 500))).perSecond / 2
-  process.stderr.write(`Half of the highest rate is ${thousands(half)} sends/s.\n`)
-  const longTurn = await takeLongTurn(target, to, half, longTurnSeconds)
-  process.stderr.write(tableText(longTurnTable(longTurn)))
-  lowerPriority(to.store.pid)
+  { rounds, warmUpSeconds, longTurnSeconds = 45 }: ContinuousBenchOptions,
+): Promise<{ longTurns: LongTurn[]; senderPairs: SenderPair[] }> {
+  const leadIn = { leadInMs: warmUpSeconds * 1000 }
+  const highest = (await turn(target, unpaced, () => sleep(warmUpSeconds * 500), leadIn)).perSecond
+  process.stderr.write(`The highest rate is ${thousands(highest)} sends/s.\n`)
+  const longTurns: LongTurn[] = []
+  for (const divisor of [10, 2]) {
+    const own = { ...to, prefix: `long-${divisor}` }
+    longTurns.push(await takeLongTurn(target, own, highest / divisor, longTurnSeconds))
+  }
   const senderPairs: SenderPair[] = []
-  for (const [load, perSecond, count] of [
-    ['Half of the highest rate', half, rounds],
-    ['As fast as possible', unpaced, rounds / 3],
-  ] as const) {
+  const takePairs = async (load: string, perSecond: number, count: number): Promise<void> => {
     for (let round = 0; round < count; round += 1) {
       const pair = await takePair(target, to, perSecond, round % 2 === 0)
       const { without, during } = pair
@@ -81,54 +82,46 @@ async function measured(
       senderPairs.push({ load, ...pair })
     }
   }
-  return { longTurn, senderPairs }
+  await takePairs('As fast as possible', unpaced, rounds / 3)
+  lowerPriority(to.store.pid)
+  await takePairs('Half of the highest rate', highest / 2, rounds)
+  return { longTurns, senderPairs }
 }
 
 async function takeLongTurn(
   target: TurnTarget,
   to: BenchBucket,
   perSecond: number,
-  secondsMax: number,
+  seconds: number,
 ): Promise<LongTurn> {
   const backup = await RunningBackup.start(target.cluster, to)
-  const countOf = async (directory: string): Promise<number> =>
-    (await namesIn(to, directory)).length
-  const filesBefore = await countOf('data')
-  const ages: { ageMs: number; isDuringFullBackup: boolean }[] = []
-  const peakBytes = { command: 0, child: 0 }
-  let [names, pointMs, commandSeconds] = [[] as string[], Date.now(), 0]
+  const agesMs: number[] = []
+  let [objectTimesMs, peakBytes, commandSeconds] = [[] as number[], 0, 0]
   const watch = async (): Promise<void> => {
     const [startMs, usedSeconds] = [Date.now(), cpuSeconds([backup.pid])]
-    let [listings, hasChild] = [0, false]
-    while (Date.now() - startMs < secondsMax * 1000 && (peakBytes.child === 0 || hasChild)) {
+    let pointMs = startMs
+    while (Date.now() - startMs < seconds * 1000) {
       await sleep(listEveryMs - ((Date.now() - startMs) % listEveryMs))
-      names = await namesIn(to, 'journal')
+      const names = await namesIn(to, 'journal')
       // The age is taken before the listing counts, because that was the age until the new point was seen.
-      ages.push({ ageMs: Date.now() - pointMs, isDuringFullBackup: hasChild })
+      agesMs.push(Date.now() - pointMs)
       pointMs = Math.max(pointMs, newestPointMs(names))
-      listings += 1
-      if (listings % 3 !== 0) continue
-      const [command = 0, child] = peaksWithChildren([backup.pid])
-      hasChild = child !== undefined
-      peakBytes.command = Math.max(peakBytes.command, command)
-      peakBytes.child = Math.max(peakBytes.child, child ?? 0)
+      objectTimesMs = names.map(timeOfName).filter((timeMs) => timeMs >= startMs)
     }
     commandSeconds = usedSeconds()
-    names = names.filter((name) => timeOfName(name) >= startMs)
+    peakBytes = Math.max(...peaksWithChildren([backup.pid]))
   }
-  const sends = await turn(target, perSecond, watch, { finish: () => backup.kill() })
-  const isComplete = (await countOf('manifests')) > 1
-  const fullBackupFiles = isComplete ? (await countOf('data')) - filesBefore : undefined
-  const { log } = backup
-  return {
-    sends,
-    ages,
-    objectTimesMs: names.map(timeOfName),
-    fullBackupFiles,
-    peakBytes,
-    commandSeconds,
-    log,
+  let fullBackup = { files: 0, peakBytes: 0 }
+  // A command takes at most one full backup an hour, so a new command with a new prefix takes it instead.
+  const finish = async (): Promise<void> => {
+    await backup.kill()
+    const other = { ...to, prefix: `${to.prefix}-full` }
+    const second = await RunningBackup.start(target.cluster, other)
+    await second.kill()
+    fullBackup = { files: (await namesIn(other, 'data')).length, peakBytes: second.childPeakBytes }
   }
+  const sends = await turn(target, perSecond, watch, { finish })
+  return { sends, agesMs, objectTimesMs, peakBytes, commandSeconds, fullBackup, log: backup.log }
 }
 
 async function takePair(
@@ -137,15 +130,16 @@ async function takePair(
   perSecond: number,
   isBackupFirst: boolean,
 ): Promise<Omit<SenderPair, 'load'>> {
-  const alone = () => turn(target, perSecond, () => sleep(turnMs))
+  const alone = () => turn(target, perSecond, () => sleep(turnMs), { leadInMs })
   const before = isBackupFirst ? undefined : await alone()
   // Each turn has a new topic and a new command, so that the backup has nothing to catch up on.
   let backup: RunningBackup | undefined
   let endAgeMs = 0
   const during = await turn(target, perSecond, () => sleep(turnMs), {
+    leadInMs,
     async prepare() {
       backup = await RunningBackup.start(target.cluster, to)
-      lowerPriority(backup.pid)
+      if (perSecond !== unpaced) lowerPriority(backup.pid)
     },
     async finish() {
       const endMs = Date.now()

@@ -4,13 +4,14 @@ import { once } from 'node:events'
 import { isPointName, timeOfName } from '@quorate/backup/journal/names'
 import { type LocalCluster, quorateScript, type S3Server, waitUntil } from '@quorate/cluster-tests'
 import { disownProcess, ownProcess } from 'quorate/laboratory'
+import { peaksWithChildren } from '../process-usage.ts'
 
 export const everySeconds = 5
-const prefix = 'bench'
 
-/** The S3 server, and the directory for the command's temporary files. */
+/** The S3 server, the prefix of the backup, and the directory for the command's temporary files. */
 export interface BenchBucket {
   readonly store: S3Server
+  readonly prefix: string
   readonly temporaryFolder: string
 }
 
@@ -20,6 +21,8 @@ export class RunningBackup {
   readonly #exited: Promise<unknown>
   /** What the command has printed on standard error. */
   log = ''
+  /** The peak memory of the child process that has taken the first full backup, or 0 if none was needed. */
+  childPeakBytes = 0
 
   private constructor(child: ChildProcess, pid: number) {
     this.#child = child
@@ -33,7 +36,7 @@ export class RunningBackup {
 
   /** Resolves when the command has stored its first restore point. */
   static async start(cluster: LocalCluster, to: BenchBucket): Promise<RunningBackup> {
-    const words = ['backup', 'create', `s3://${to.store.bucket}/${prefix}`]
+    const words = ['backup', 'create', `s3://${to.store.bucket}/${to.prefix}`]
     const flags = ['--every', `${everySeconds}s`, '--server', cluster.servers.join(',')]
     // The command inherits no variables, so it cannot use the AWS settings of whoever runs the benchmark.
     const env = { ...to.store.environment, TMPDIR: to.temporaryFolder }
@@ -46,8 +49,12 @@ export class RunningBackup {
     const backup = new RunningBackup(child, child.pid!)
     await waitUntil(
       'the backup has stored a restore point',
-      () => backup.log.includes('the newest restore point') || !backup.isRunning,
-      { timeoutMs: 60_000, explain: () => backup.log },
+      () => {
+        const [, childBytes = 0] = peaksWithChildren([backup.pid])
+        backup.childPeakBytes = Math.max(backup.childPeakBytes, childBytes)
+        return backup.log.includes('the newest restore point') || !backup.isRunning
+      },
+      { timeoutMs: 300_000, explain: () => backup.log },
     )
     backup.checkRunning()
     return backup
@@ -70,7 +77,10 @@ export class RunningBackup {
 }
 
 /** Returns the names of the objects below a directory of the backup, such as `journal`. */
-export async function namesIn({ store }: BenchBucket, directory: string): Promise<string[]> {
+export async function namesIn(
+  { store, prefix }: BenchBucket,
+  directory: string,
+): Promise<string[]> {
   const keys = await store.keys(`${prefix}/${directory}/`)
   return keys.map((key) => key.slice(key.lastIndexOf('/') + 1))
 }

@@ -6,12 +6,18 @@ import type { LongTurn, SenderPair } from '../../../src/backup/continuous-tables
 test.skipIf(!areS3ServersInstalled())(
   'the benchmark of a continuous backup sees its restore points, and no send fails',
   async () => {
-    const { raw } = await continuousBackup({ rounds: 1, warmUpSeconds: 1, longTurnSeconds: 30 })
-    const { longTurn, senderPairs } = raw as { longTurn: LongTurn; senderPairs: SenderPair[] }
-    expect(longTurn.objectTimesMs.length).toBeGreaterThan(0)
-    expect(longTurn.peakBytes.command).toBeGreaterThan(50 * 1024 ** 2)
-    const turns = [longTurn.sends, ...senderPairs.map(({ during }) => during)]
-    expect(turns.map(({ failed }) => failed)).toEqual([0, 0, 0])
+    const { raw } = await continuousBackup({ rounds: 1, warmUpSeconds: 1, longTurnSeconds: 20 })
+    const { longTurns, senderPairs } = raw as { longTurns: LongTurn[]; senderPairs: SenderPair[] }
+    for (const { objectTimesMs, peakBytes, fullBackup } of longTurns) {
+      expect(objectTimesMs.length).toBeGreaterThan(0)
+      expect(fullBackup.files).toBeGreaterThanOrEqual(100)
+      expect(Math.min(peakBytes, fullBackup.peakBytes)).toBeGreaterThan(50 * 1024 ** 2)
+    }
+    const turns = [
+      ...longTurns.map(({ sends }) => sends),
+      ...senderPairs.map(({ during }) => during),
+    ]
+    expect(turns.map(({ failed }) => failed)).toEqual([0, 0, 0, 0])
   },
   300_000,
 )
