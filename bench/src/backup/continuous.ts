@@ -134,17 +134,18 @@ async function takePair(
   const before = isBackupFirst ? undefined : await alone()
   // Each turn has a new topic and a new command, so that the backup has nothing to catch up on.
   let backup: RunningBackup | undefined
-  let endAgeMs = 0
+  let [startedMs, endAgeMs] = [0, 0]
   const during = await turn(target, perSecond, () => sleep(turnMs), {
     leadInMs,
     async prepare() {
       backup = await RunningBackup.start(target.cluster, to)
+      startedMs = Date.now()
       if (perSecond !== unpaced) lowerPriority(backup.pid)
     },
     async finish() {
       const endMs = Date.now()
       await backup?.kill()
-      endAgeMs = endMs - newestPointMs(await namesIn(to, 'journal'))
+      endAgeMs = endMs - Math.max(startedMs, newestPointMs(await namesIn(to, 'journal')))
     },
   })
   return { without: before ?? (await alone()), during, endAgeMs }
