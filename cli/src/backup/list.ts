@@ -10,7 +10,12 @@ import {
 } from '@quorate/backup/files/reader'
 import type { PointLog } from '@quorate/backup/journal/header'
 import { timeOfName } from '@quorate/backup/journal/names'
-import { hasExpired, type JournalPoint, latestPointName, readPoint } from '@quorate/backup/journal/points'
+import {
+  hasExpired,
+  type JournalPoint,
+  latestPointName,
+  readPoint,
+} from '@quorate/backup/journal/points'
 import { roughSizeText } from '@quorate/node/text/units'
 import { QuorateError } from '@quorate/protocol'
 import { kafkaTopicName } from '@quorate/protocol/private'
