@@ -232,10 +232,10 @@ describe('the Helm chart on Kubernetes', needs('containers', 'helm', 'mount', 's
       await paste(standby.next('helm install'))
       await untilLogged(withWaits(standby.last('kubectl logs').trim()), 'prepared 3 partitions')
       await untilLogged(withWaits('kubectl logs second-1 -c format'), 'prepared 3 partitions')
-      // Kubernetes starts a standby again that has ended. The standby is the first child of the container's script.
+      // Kubernetes starts a standby again that has failed. The standby is the first child of the container's script.
       const status = '.status.initContainerStatuses[0]'
       await host.succeed(`
-        kubectl exec second-1 -c format -- sh -c 'kill $(cut -d " " -f 1 /proc/1/task/1/children)'
+        kubectl exec second-1 -c format -- sh -c 'kill -KILL $(cut -d " " -f 1 /proc/1/task/1/children)'
         kubectl wait pod/second-1 --for=jsonpath={${status}.restartCount}=1 --timeout=5m`)
       await untilLogged('kubectl logs second-1 -c format', 'prepared 3 partitions')
     })
