@@ -229,15 +229,16 @@ function expectedBooks(purchases: readonly Purchase[]) {
     isIdle: true,
     deadLetters: [],
     orders: purchases.map(({ order, status }) => ({ ...order, status })).sort(byId),
-    events: new Set(events.map((event) => JSON.stringify(event))),
+    events: distinct(events.map((event) => JSON.stringify(event))),
     stock: { tea: left('tea'), coffee: left('coffee') },
     books: { owed: 0, paid: sum(({ product, quantity }) => quantity * priceCents[product]!) },
-    mails: new Set(
+    mails: distinct(
       events.map((one) => `mail to ${one.customer}: your order of ${one.product} is ${one.status}`),
     ),
   }
 }
 
+const distinct = (texts: readonly string[]): string[] => [...new Set(texts)].sort()
 const byId = (left: Order, right: Order): number => (left.id < right.id ? -1 : 1)
 
 async function actualBooks({ shop, pool }: Story, client: Client) {
@@ -250,12 +251,12 @@ async function actualBooks({ shop, pool }: Story, client: Client) {
     isIdle: pending.flat().length === 0 && (await areHandled(client, groups)),
     deadLetters: (await Promise.all(groups.map((name) => admin.listDeadLetters(name)))).flat(),
     orders: (await pool.query<Order>('table shop_orders')).rows.sort(byId),
-    events: new Set(events.map((event) => JSON.stringify(event))),
+    events: distinct(events.map((event) => JSON.stringify(event))),
     stock: Object.fromEntries(
       (await pool.query({ text: 'table shop_stock', rowMode: 'array' })).rows,
     ),
     books: (await pool.query(books)).rows[0],
-    mails: new Set([...shop.printed].filter((line) => line.startsWith('mail to '))),
+    mails: distinct([...shop.printed].filter((line) => line.startsWith('mail to '))),
   }
 }
 
