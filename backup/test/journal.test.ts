@@ -13,7 +13,7 @@ import { isPointName, journalNames, objectPath } from '../src/journal/names.ts'
 import { choosePoint, timeOfPoint } from '../src/journal/points.ts'
 import { unpackPoint } from '../src/journal/unpack.ts'
 import { fill, Gate, kib } from './online-rig.ts'
-import { recordsOf, restore, scratchOf } from './restore-rig.ts'
+import { formatAll, recordsOf, restore, restorePlan, scratchOf } from './restore-rig.ts'
 import { takeBackup } from './take-backup.ts'
 import { startJournal, type TestJournal, verifiedPoint } from './take-journal.ts'
 
@@ -258,6 +258,15 @@ test('the directory of another cluster is refused', () => {
   expect(() => startJournal(cluster, { disk: first.disk }).nextPoint()).toThrow(
     'holds backups of cluster',
   )
+})
+
+test('a node refuses the directory of another cluster than its plan restores', () => {
+  const first = startJournal(cluster)
+  first.nextPoint()
+  first.stop()
+  restore(cluster, first, 1)
+  const { plan } = restorePlan(cluster, takeBackup(cluster).backup, 1)
+  expect(() => formatAll(cluster, first, plan)).toThrow('but the plan restores cluster')
 })
 
 test('a reader that has a part of a log gets the rest, or the whole log if the journal does not reach back', () => {

@@ -102,7 +102,9 @@ test('a founding node needs the backup, and no other node takes one', () => {
 test('another backup with the same id, and an edited plan, are refused', () => {
   const other = TestCluster.ready('other', 1)
   const source = takeBackup(other).backup
-  const restore = { ...plan.restore!, backupId: source.manifest.id }
+  // The plan names that backup's cluster too, so that only the hash of the manifest differs.
+  const origins = [{ ...plan.restore!.origins[0]!, clusterId: source.manifest.clusterId }]
+  const restore = { ...plan.restore!, backupId: source.manifest.id, origins }
   expectRefusal('QUORATE_BACKUP_FOREIGN', 'differs from', (disk) =>
     restoreOn(disk, { ...plan, restore }, source),
   )

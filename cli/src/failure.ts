@@ -321,11 +321,13 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_IN_PROGRESS: 'try again later',
   QUORATE_MOVE_IN_FLIGHT: `wait for the earlier moves to finish; see ${status}`,
 
-  QUORATE_BACKUP_NOT_FOUND: 'check the path, and list its backups: quorate backup ls DIRECTORY',
+  QUORATE_BACKUP_NOT_FOUND:
+    'check the path and the chosen id or time, and list the backups: quorate backup ls DIRECTORY',
   QUORATE_BACKUP_DAMAGED:
     'copy the file back from another copy of the directory, or choose another backup with --backup-id',
   QUORATE_BACKUP_IN_USE: 'wait until the other backup has finished, then run the command again',
-  QUORATE_BACKUP_FOREIGN: 'choose an empty directory; each cluster needs its own',
+  QUORATE_BACKUP_FOREIGN:
+    'choose an empty directory, or a new prefix in a bucket; each cluster needs its own',
   QUORATE_BACKUP_DISK_FULL:
     'free up space and run the command again; earlier backups are intact, and copied files are reused',
   QUORATE_BUCKET_FAILED: 'check the bucket and the AWS settings, then run the command again',

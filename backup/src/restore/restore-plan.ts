@@ -128,6 +128,12 @@ export function openRestoration(
     const detail = `${what} in ${from.folder} differs from the one for which the cluster plan was written; copy that backup to this machine`
     return new QuorateError('QUORATE_BACKUP_FOREIGN', detail)
   }
+  const catalog = readCatalog(from)
+  const wantedId = restore.origins.at(-1)?.clusterId
+  if (!(catalog instanceof DamagedFileError) && catalog.clusterId !== wantedId) {
+    const detail = `${from.folder} holds backups of cluster ${catalog.clusterId}, but the plan restores cluster ${wantedId}`
+    throw new QuorateError('QUORATE_BACKUP_FOREIGN', detail)
+  }
   const base = openBackup(from, restore.backupId)
   if (base.sha256 !== restore.manifestSha256) throw differs(`backup ${restore.backupId}`)
   const journal = restore.point && readPoint(from, restore.point.name)

@@ -10,9 +10,8 @@ import type { BackupLock } from '@quorate/backup/files/lock.io'
 import { GuidedError } from '../common/errors.ts'
 import { printable } from '../common/text.ts'
 import { type ProgressBar, progressBar } from './progress.ts'
+import { quietMs } from './waiting.ts'
 
-/** A shorter wait is not mentioned. */
-const quietMs = 3000
 const repeatMs = 30_000
 /** At most this many obstacles are printed within `repeatMs`, because a server may word each of its errors differently. */
 const notesMax = 3

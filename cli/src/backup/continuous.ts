@@ -17,7 +17,7 @@ import { printable } from '../common/text.ts'
 import { childTitle } from './child.ts'
 import { withBackupTarget } from './folder.ts'
 import { progressBar } from './progress.ts'
-import { timerHost, waitingNotes } from './waiting.ts'
+import { quietMs, timerHost, waitingNotes } from './waiting.ts'
 
 type Settings = Pick<ContinuousOptions, 'everyMs' | 'bytesPerSecond' | 'pauseMs' | 'prunes'>
 
@@ -59,6 +59,7 @@ function storePoints(
   let notes = waitingNotes(bar)
   let child: ChildProcess | undefined
   let toldAtMs = Number.NEGATIVE_INFINITY
+  let roundAtMs = performance.now()
   const warnings = new Set<string>()
   const options: ContinuousOptions = {
     ...given,
@@ -80,7 +81,10 @@ function storePoints(
       bar.clear()
       const isDue = performance.now() - toldAtMs >= repeatMs
       if (isDue) warnings.clear()
-      if (isDue || notes.hasTold()) {
+      // A late point ends a wait that has probably been printed, so the log must say that it is over.
+      const isLate = performance.now() - roundAtMs >= given.everyMs + quietMs
+      roundAtMs = performance.now()
+      if (isDue || isLate || notes.hasTold()) {
         const time = new Date(pointMs).toISOString()
         say(
           `the newest restore point is ${time}, and one is added every ${durationText(given.everyMs)} if anything has changed`,

@@ -51,7 +51,9 @@ const salvageFlags = ['data', 'keep', 'partial', 'output']
 export function defineCreate(backup: CliCommand): void {
   backup
     .command('create <dir>')
-    .description('add a consistent, incremental backup of a running cluster to a directory')
+    .description(
+      'add a consistent, incremental backup of a running cluster to a directory or s3://BUCKET/PREFIX',
+    )
     .option(
       '--every <duration>',
       'keep running, and store a restore point at this interval, from 1s to 1h; SIGTERM stores a last one',

@@ -53,7 +53,7 @@ export function defineList(backup: CliCommand): void {
   backup
     .command('ls <dir>')
     .description(
-      'list the backups in a directory, oldest first, and its latest restore point; exits with 1 if one is unreadable',
+      'list the backups in a directory or s3://BUCKET/PREFIX, oldest first, and its latest restore point; exits with 1 if one is unreadable',
     )
     .outputOption()
     .example('quorate backup ls /backups/prod')

@@ -39,12 +39,12 @@ export function defineVerify(backup: CliCommand): void {
   backup
     .command('verify <dir>')
     .description(
-      'check every file of the latest restore point and replay its logs; exits with 1 if it finds damage',
+      'check every file of the latest restore point in a directory or s3://BUCKET/PREFIX, and replay its logs; exits with 1 if it finds damage',
     )
     .option('--backup-id <id>', 'check this backup instead; quorate backup ls prints the ids')
     .option(
       '--at <time>',
-      'check the last restore point at or before this time, or an age such as -1h',
+      'check the last restore point at or before this time, which needs a zone, or an age such as -1h',
     )
     .option('--all', 'check every backup in the directory, and the journal between them')
     .outputOption()

@@ -4,7 +4,7 @@ import { printable } from '../common/text.ts'
 import type { ProgressBar } from './progress.ts'
 
 /** A wait shorter than this is usually an election, and is not mentioned. */
-const quietMs = 3000
+export const quietMs = 3000
 
 export const timerHost: BackupRunOptions['host'] = {
   monotonicMs: () => performance.now(),

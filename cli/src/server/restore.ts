@@ -1,5 +1,6 @@
 // The parts of `quorate server format` that restore a backup: they choose the backup for a new cluster plan, tell the
 // operator what the restore means, and copy a node's replicas. server.ts loads this file only for `--backup`.
+import { isBucketUrl } from '@quorate/backup/bucket/bucket-url'
 import { type BackupFolder, openBackup } from '@quorate/backup/files/reader'
 import { reportIn } from '@quorate/backup/replay/report'
 import { restoreNode } from '@quorate/backup/restore/restore-node'
@@ -9,7 +10,7 @@ import type { ClusterPlan } from '@quorate/node/storage/folder/plan'
 import { counted, roughDurationText } from '@quorate/node/text/units'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { withBackupFolder } from '../backup/folder.ts'
-import { type PointFlags, pointChoiceOf, withScratch } from '../backup/point.ts'
+import { ageText, type PointFlags, pointChoiceOf, withScratch } from '../backup/point.ts'
 import { progressBar } from '../backup/progress.ts'
 import { reportLines } from '../backup/report-text.ts'
 import { confirmByName } from '../common/confirm.ts'
@@ -71,6 +72,9 @@ const salvagedMeans =
 const twoNodesWarning =
   '! a cluster of 2 nodes cannot survive the failure of a node; write a plan with 3 nodes, or add a third later with quorate cluster add-node'
 
+/** More lines about topics with fewer replicas would hide the time of the restore point. */
+const reducedLinesMax = 2
+
 function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
   const { backupId, oldClusterId, cutTimeMs, pointTimeMs, topics, users, reduced } = summary
   const time = new Date(pointTimeMs ?? cutTimeMs).toISOString()
@@ -79,14 +83,19 @@ function restoreReport(plan: ClusterPlan, summary: RestoreSummary): string {
     pointTimeMs === undefined
       ? `the plan restores backup ${backupId}: ${contents}, as of ${time}`
       : `the plan restores a restore point after backup ${backupId}: ${contents}, as of ${time}`,
-    `! that was ${roughDurationText(Math.max(0, Date.now() - Date.parse(time)))} ago, and the new cluster will lack everything after it`,
+    `! that was ${ageText(Date.parse(time))} ago, and the new cluster will lack everything after it`,
     ...(summary.isSalvaged ? [`! the backup was salvaged, so ${salvagedMeans}`] : []),
     ...(summary.disagreement === undefined ? [] : [`! ${printable(summary.disagreement)}`]),
     ...(plan.nodes.length === 2 ? [twoNodesWarning] : []),
-    ...reduced.map(
-      ({ topic, replicas }) =>
-        `! ${printable(topic)} had ${replicas} replicas and gets ${plan.nodes.length}; after adding nodes, run quorate cluster rebalance to get them back`,
-    ),
+    ...reduced
+      .slice(0, reducedLinesMax)
+      .map(
+        ({ topic, replicas }) =>
+          `! ${printable(topic)} had ${replicas} replicas and gets ${plan.nodes.length}; after adding nodes, run quorate cluster rebalance to get them back`,
+      ),
+    ...(reduced.length > reducedLinesMax
+      ? [`! in all, ${reduced.length} topics get fewer replicas`]
+      : []),
     ...(users.length === 0
       ? []
       : [
@@ -152,7 +161,10 @@ export async function formatFromBackup(
     )
   } catch (error) {
     if (!(error instanceof QuorateError) || !unusableBackup.has(error.code)) throw error
-    const next = `copy backup ${plan.restore?.backupId} to this machine again; to restore another backup, write a new plan and format every node from it`
+    const fix = isBucketUrl(backup)
+      ? 'give the same --backup as when the plan was written'
+      : `check --backup, or copy backup ${plan.restore?.backupId} to this machine again`
+    const next = `${fix}; to restore another backup, write a new plan and format every node from it`
     throw new GuidedError(error, { next })
   } finally {
     bar.clear()

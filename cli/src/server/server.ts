@@ -101,7 +101,7 @@ function defineFormat(server: CliCommand): void {
     )
     .option(
       '--backup <dir>',
-      'restore a backup from this directory; give it with --new-plan, and again with --plan for each node of that plan',
+      'restore a backup from this directory or s3://BUCKET/PREFIX; give it with --new-plan, and again with --plan for each node of that plan',
     )
     .option(
       '--backup-id <id>',
@@ -109,7 +109,7 @@ function defineFormat(server: CliCommand): void {
     )
     .option(
       '--at <time>',
-      'with --new-plan: restore the last restore point at or before this time, or an age such as -1h',
+      'with --new-plan: restore the last restore point at or before this time, which needs a zone, or an age such as -1h',
     )
     .option(
       '--yes',

@@ -55,7 +55,8 @@ export function explainStandby(error: unknown, given: string): unknown {
   if (!isInside && error.code !== 'QUORATE_DATA_NOT_FORMATTED') return error
   const data = isInside ? path.slice(0, -suffix.length) : path
   if (!isStandbyFolder(createNodeDisk(), standbyFolderOf(data))) return error
-  return new GuidedError(error, {
+  // The original cause is that the data directory is missing, which would only distract.
+  return new GuidedError(new QuorateError(error.code, data), {
     headline: `${standbyFolderOf(data)} holds the files of a standby, and no node has been formatted from them yet`,
     next: `to take over, stop the standby, write a cluster plan with --new-plan and --backup, and run quorate server format --plan FILE --node ID --backup DIR --data ${shellWord(data)}`,
   })

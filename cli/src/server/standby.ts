@@ -7,9 +7,10 @@ import { StallWatch, stallMs } from '@quorate/backup/standby/stall-watch'
 import { type StandbyPoint, standbyPass } from '@quorate/backup/standby/standby-pass'
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { vacate } from '@quorate/node/storage/offline/format'
-import { counted, durationText, roughDurationText } from '@quorate/node/text/units'
+import { counted, durationText } from '@quorate/node/text/units'
 import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import { withBackupFolder } from '../backup/folder.ts'
+import { ageText } from '../backup/point.ts'
 import { progressBar } from '../backup/progress.ts'
 import { GuidedError, UsageError } from '../common/errors.ts'
 import { folderError } from '../common/folder-error.ts'
@@ -87,6 +88,8 @@ class Standby {
   readonly #lock: StandbyLock
   readonly #signal: AbortSignal
   readonly #watch = new StallWatch(performance.now())
+  /** True once the backup directory has been opened, which for a bucket includes a request. */
+  #hasOpened = false
   /** The point that the last successful pass has reached. */
   #point: StandbyPoint | undefined
   /** The bytes that the current pass has left to copy. It is infinite until the pass has copied something. */
@@ -114,6 +117,7 @@ class Standby {
   }
 
   async #pass(from: BackupFolder): Promise<void> {
+    this.#hasOpened = true
     const bar = progressBar()
     const steps = standbyPass({
       disk: createNodeDisk(),
@@ -160,6 +164,8 @@ class Standby {
     const guide = thrown instanceof GuidedError ? thrown : undefined
     const error = guide === undefined ? thrown : guide.cause
     if (!(error instanceof QuorateError) || finalCodes.has(error.code)) throw thrown
+    // A bucket that has never worked most likely has a wrong name or key, which must not look like a running service.
+    if (error.code === 'QUORATE_BUCKET_FAILED' && !this.#hasOpened) throw thrown
     if (!this.#watch.failed(performance.now(), this.#leftBytes)) {
       say(`warning: ${printable(error.message)}; trying again in ${durationText(retryEveryMs)}`)
       return
@@ -177,8 +183,7 @@ class Standby {
 }
 
 function timeText({ timeMs }: StandbyPoint): string {
-  const age = roughDurationText(Math.max(0, Date.now() - timeMs))
-  return `${new Date(timeMs).toISOString()} (${age} ago)`
+  return `${new Date(timeMs).toISOString()} (${ageText(timeMs)} ago)`
 }
 
 function say(line: string): void {

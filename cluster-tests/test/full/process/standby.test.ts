@@ -93,7 +93,7 @@ test('a standby survives its signals, keeps other commands out, and takes over w
 })
 
 test(
-  'a standby follows a bucket, and keeps trying while the bucket refuses it',
+  'a standby follows a bucket, and exits at once if its key is wrong',
   needs('s3-servers'),
   async () => {
     await using server = await startS3Server('rclone')
@@ -122,7 +122,12 @@ test(
       join(cluster.folder, 'second'),
     ]
     const refused = { ...environment, AWS_SECRET_ACCESS_KEY: 'wrong' }
-    expect(await (await running('trying again in 10s', standby, refused))('SIGTERM')).toBe(0)
+    expect(
+      await runCommand(process.execPath, [quorateScript, ...standby], { environment: refused }),
+    ).toMatchObject({
+      exitCode: 1,
+      stderr: expect.stringMatching(/QUORATE_BUCKET_FAILED.*\nnext: /s),
+    })
     expect(await (await running('prepared 2 partitions', standby, environment))('SIGTERM')).toBe(0)
   },
 )
