@@ -10,7 +10,7 @@ import { BucketDisk } from '@quorate/backup/bucket/bucket-disk'
 import type { StoreOutcome, StoreRequest } from '@quorate/backup/bucket/object-store'
 import { S3Store, type S3StoreOptions } from '@quorate/backup/bucket/s3-store.io'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
-import { s3Environment } from '../support/s3-server.ts'
+import { s3Environment } from '../../src/process/s3-server.ts'
 import { testFolder } from '../support/small-servers.ts'
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => unknown

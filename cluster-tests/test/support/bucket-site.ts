@@ -5,9 +5,14 @@ import { CreateBucketCommand, ListObjectsV2Command } from '@aws-sdk/client-s3'
 import { isPointName, timeOfName } from '@quorate/backup/journal/names'
 import { waitUntil } from 'quorate/laboratory'
 import { expect, onTestFinished } from 'vitest'
+import {
+  type S3Server,
+  type S3ServerKind,
+  s3Environment,
+  startS3Server,
+} from '../../src/process/s3-server.ts'
 import { Runbook } from './page-blocks.ts'
 import { backups, RunbookMachine, RunbookSite } from './runbook-site.ts'
-import { type S3Server, type S3ServerKind, s3Environment, startS3Server } from './s3-server.ts'
 
 export const secondSitePage = 'docs/operating/second-site.md'
 const patiently = { timeoutMs: 60_000, everyMs: 200 }

@@ -11,12 +11,12 @@ import { powerCutProblem } from '../../src/power-cut/library.ts'
 import { canLimitMemory } from '../../src/process/memory-cgroup.ts'
 import { isPostgresInstalled } from '../../src/process/postgres-server.ts'
 import { newestPythonCommand, pythonCommand } from '../../src/process/python.ts'
+import { areS3ServersInstalled } from '../../src/process/s3-server.ts'
 import { releasedProblem } from '../../src/released/released-program.ts'
 import { isNatsServerInstalled } from '../../src/stock-clients/nats-server.ts'
 import { isInstalled, languages } from '../../src/stock-clients/stock-client.ts'
 import { isApplicationInstalled } from './kafka/applications.ts'
 import { areKafkaClientsInstalled } from './kafka/client-program.ts'
-import { areS3ServersInstalled } from './s3-server.ts'
 import { pathOf } from './small-servers.ts'
 
 export const natsCommand = resolve(import.meta.dirname, '../../../.cache/bin/nats')

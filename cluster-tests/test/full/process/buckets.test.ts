@@ -11,14 +11,14 @@ import { writeNewFileSync } from '@quorate/node/storage/folder/checked-text'
 import { quorate, quorateScript } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { freePort } from '../../../src/process/postgres-server.ts'
-import { plannedCluster } from '../../process/support.ts'
-import { needs } from '../../support/needs.ts'
 import {
   type S3Server,
   s3Environment,
   s3ServerKinds,
   startS3Server,
-} from '../../support/s3-server.ts'
+} from '../../../src/process/s3-server.ts'
+import { plannedCluster } from '../../process/support.ts'
+import { needs } from '../../support/needs.ts'
 import { testFolder } from '../../support/small-servers.ts'
 
 async function produce(address: string, lines: string[]): Promise<string[]> {

@@ -8,6 +8,7 @@ import { waitUntil } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
 import { casesOfTier } from '../../../../scripts/testing/tier.ts'
 import { PostgresServer } from '../../../src/process/postgres-server.ts'
+import { s3ServerKinds } from '../../../src/process/s3-server.ts'
 import { stoppedAfterwards } from '../../process/support.ts'
 import {
   BucketSite,
@@ -20,7 +21,6 @@ import {
 import { needs } from '../../support/needs.ts'
 import { Runbook } from '../../support/page-blocks.ts'
 import { recordsOf } from '../../support/runbook-site.ts'
-import { s3ServerKinds } from '../../support/s3-server.ts'
 import {
   areHandled,
   blockCommit,

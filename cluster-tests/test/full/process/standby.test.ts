@@ -8,9 +8,9 @@ import { topic } from '@quorate/client'
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { quorateScript, runCommand, waitUntil } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
+import { startS3Server } from '../../../src/process/s3-server.ts'
 import { plannedCluster } from '../../process/support.ts'
 import { needs } from '../../support/needs.ts'
-import { startS3Server } from '../../support/s3-server.ts'
 
 const orders = topic('orders', { codec: 'text' })
 const quorate = (...words: string[]) => runCommand(process.execPath, [quorateScript, ...words])

@@ -1,10 +1,10 @@
 // Builds the image, and runs it alone and with the compose files on Podman. The commands come from the manual.
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { s3Programs } from '../../../src/process/s3-server.ts'
 import { natsServerCommand } from '../../../src/stock-clients/nats-server.ts'
 import { baseImage, ContainerHost } from '../../support/containers/host.ts'
 import { needs } from '../../support/needs.ts'
 import { block } from '../../support/page-blocks.ts'
-import { s3Programs } from '../../support/s3-server.ts'
 
 const cluster = 'docker compose -f docker-compose.cluster.yml'
 const fabric = 'docker compose -f docker-compose.fabric.yml'

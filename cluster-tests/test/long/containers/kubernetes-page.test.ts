@@ -1,10 +1,10 @@
 // Follows docs/operating/kubernetes.md on a real Kubernetes cluster of one machine, with the image of the Dockerfile.
 import { resolve } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { s3Environment, s3Programs } from '../../../src/process/s3-server.ts'
 import { ContainerHost } from '../../support/containers/host.ts'
 import { needs } from '../../support/needs.ts'
 import { blocks, Runbook } from '../../support/page-blocks.ts'
-import { s3Environment, s3Programs } from '../../support/s3-server.ts'
 
 const page = 'docs/operating/kubernetes.md'
 const [pageValues = '', ...allBlocks] = blocks(page)

@@ -16,10 +16,10 @@ import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/co
 import { publint } from 'publint'
 import { runCommand, temporaryFolder, waitUntil } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { startS3Server } from '../../../src/process/s3-server.ts'
 import { Machine, type Site } from '../../support/machine.ts'
 import { needs } from '../../support/needs.ts'
 import { block } from '../../support/page-blocks.ts'
-import { startS3Server } from '../../support/s3-server.ts'
 
 const repository = resolve(import.meta.dirname, '../../../..')
 const read = (path: string): string => readFileSync(join(repository, path), 'utf8')

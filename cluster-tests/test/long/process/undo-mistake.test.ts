@@ -3,11 +3,11 @@
 import { type Client, topic } from '@quorate/client'
 import { waitUntil } from 'quorate/laboratory'
 import { expect, test } from 'vitest'
+import { s3ServerKinds } from '../../../src/process/s3-server.ts'
 import { BucketSite, onEach, restoredTimeIn, untilPrepared } from '../../support/bucket-site.ts'
 import { needs } from '../../support/needs.ts'
 import { Runbook } from '../../support/page-blocks.ts'
 import { linesOf, recordsOf } from '../../support/runbook-site.ts'
-import { s3ServerKinds } from '../../support/s3-server.ts'
 
 const page = 'docs/operating/disasters.md'
 const [orders, invoices] = ['orders', 'invoices'].map((name) =>
