@@ -143,9 +143,11 @@ export function encodeHeader({ ranges, sections, cut, ...rest }: ObjectHeader): 
 }
 
 function encodeCut({ timeMs, level, plan, logs }: PointCut): Uint8Array {
-  const topics = [...Map.groupBy(logs, ({ shard }) => shard.topicId)].map(([topicId, own]) => {
-    return { topicId, topic: own[0]?.topic, ends: own.map(({ end }) => markRow(end)) }
-  })
+  const topics: { topicId: number; topic: string | undefined; ends: unknown[] }[] = []
+  for (const { shard, topic, end } of logs) {
+    if (shard.partition === 0) topics.push({ topicId: shard.topicId, topic, ends: [] })
+    topics.at(-1)?.ends.push(markRow(end))
+  }
   const fields = { timeMs, level, plan: publicPlanOf(plan), topics }
   return deflateRawSync(JSON.stringify(fields), { level: 1 })
 }

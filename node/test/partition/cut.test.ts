@@ -78,11 +78,18 @@ test.each(['during', 'after'])('a leader that is deposed %s the pause reports no
   expect(rig.shared.pause.leaders.size).toBe(0)
 })
 
-test('a leader that cannot apply its log delays the report of its node only for a bounded time', () => {
+test('a leader that cannot apply its log reports the index that it has applied', () => {
   rig = new Rig().lead()
   rig.fake.log.coldIndex = 2
-  rig.write()
+  const written = rig.write()
   rig.settle()
+  rig.shared.pause.pause('first')
+  expect(resume()).toEqual([1])
+  expect(written).toEqual([])
+})
+
+test('a leader whose quorum does not answer delays the report of its node only for a bounded time', () => {
+  rig = new Rig([1, 2, 3]).leadThree()
   rig.shared.pause.pause('first')
   const reported = resume()
   expect(reported).toEqual([])
