@@ -239,7 +239,7 @@ class ContinuousBackup implements RunningJournal {
     const isDue = (): boolean => this.#isFinishing || this.#run.monotonicMs() >= dueMs
     if (rounds.leadMs > 0) {
       yield* this.#sleepUntil(dueMs - rounds.leadMs)
-      if (!isDue()) yield* rounds.copyAhead(isDue)
+      yield* rounds.copyAhead(isDue)
     }
     yield* this.#sleepUntil(dueMs)
   }

@@ -37,6 +37,8 @@ const copiesMax = 8
 const heartbeatMs = 100
 /** If the copy of a round takes longer than this, the next round copies most of its entries before its cut. */
 const quickCopyMs = 300
+/** A pass ahead of the cut that takes at most this long has left little to copy. */
+const quickPassMs = 150
 /** The logs are listed again after this time, to follow leaders and replicas that have moved. */
 const listingMs = 60_000
 /** The pause between two attempts to take a cut. */
@@ -74,13 +76,20 @@ export class Rounds {
     return this.#lastCopyMs > quickCopyMs ? this.#lastCopyMs : 0
   }
 
-  /** Copies what is committed already, until `mustEnd` returns true. A log that cannot be read is left for later. */
+  /**
+   * Copies what is committed already, until `mustEnd` returns true or little is left. Each pass copies what was committed
+   * during the one before it. A log that cannot be read is left for later.
+   */
   *copyAhead(mustEnd: () => boolean): Task {
-    yield* this.#listAgain()
-    const targets = [...this.#sources.listing.logs.values()]
-      .filter(({ shard }) => shardKey(shard) !== metadataKey)
-      .map((log) => ({ shard: log.shard, index: committedIn(log) }))
-    yield* this.#copy(targets, mustEnd)
+    for (let passMs = Number.POSITIVE_INFINITY; passMs > quickPassMs && !mustEnd(); ) {
+      yield* this.#listAgain()
+      const targets = [...this.#sources.listing.logs.values()]
+        .filter(({ shard }) => shardKey(shard) !== metadataKey)
+        .map((log) => ({ shard: log.shard, index: committedIn(log) }))
+      const sinceMs = this.#run.monotonicMs()
+      yield* this.#copy(targets, mustEnd)
+      passMs = this.#run.monotonicMs() - sinceMs
+    }
   }
 
   /**
