@@ -349,6 +349,11 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
     ['7d', accepted],
     ['48', accepted],
   ],
+  'quorate backup create --every': [
+    ['5', '--every must be a duration'],
+    ['500ms', '--every must be 1s to 1h, not 500ms'],
+    ['1d', 'run the command without --every from a timer'],
+  ],
   'quorate backup create --max-pause': [
     ['500', '--max-pause must be a duration'],
     ['50ms', '--max-pause must be 100ms to 1s, not 50ms'],
@@ -421,6 +426,7 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   'quorate server format --data': [['', '--data is empty']],
   'quorate server format --backup': [['backups', 'give --new-plan with --nodes']],
   'quorate server format --backup-id': [['1', 'give --backup-id with --new-plan and --backup']],
+  'quorate server format --at': [['-1h', 'give --at with --new-plan and --backup']],
   'quorate server format --tls-name': [['a.example', 'or --plan with --node and --data']],
   'quorate cert authority --plan': [missingFile, ['TEXT', 'the plan is not JSON']],
   'quorate cert issue --plan': [missingFile, ['PLAN', 'has no certificate authority']],
@@ -712,6 +718,13 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   'quorate backup ls dir': [...folder, ['TEXT', 'text contains no backup']],
   'quorate backup verify dir': [...folder, ['https://127.0.0.1/backups', 'AWS_ENDPOINT_URL']],
   'quorate backup verify --backup-id': [['', '--backup-id is empty']],
+  'quorate backup verify --at': [
+    ['yesterday', '--at must be an age such as -1h or a time'],
+    ['2027-01-01T12:00:00', 'has no time zone'],
+    ['2027-01-01', 'has no time zone'],
+    ['2027-02-30T12:00:00Z', 'is not a valid date or time'],
+    ['2999-01-01T12:00:00Z', 'is in the future'],
+  ],
   'quorate storage dump dir': folder,
   'quorate storage dump --topic': [['', '--topic is empty']],
   'quorate storage dump --partition': [...partition, ['0', '--partition needs --topic']],

@@ -80,7 +80,7 @@ export function defineCreate(backup: CliCommand): void {
     .dataOption(
       'after a majority of the disks is lost: read this stopped node instead of a cluster, and label the backup salvaged',
     )
-    .example('quorate backup create s3://acme/prod --every 5s --keep 14d')
+    .example('quorate backup create /backups/prod --keep 48')
     .action(runCreate)
 }
 

@@ -12,6 +12,9 @@ export const script = fileURLToPath(new URL('../../../node/bin/quorate.js', impo
 const environment = {
   PATH: process.env['PATH'] ?? '',
   HOME: tmpdir(),
+  // A command with an s3:// URL must reach neither Amazon nor a metadata service.
+  AWS_ENDPOINT_URL: 'unset://127.0.0.1',
+  AWS_EC2_METADATA_DISABLED: 'true',
   NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? '',
   CHECKOUT_BUNDLE: process.env['CHECKOUT_BUNDLE'] ?? '',
 }

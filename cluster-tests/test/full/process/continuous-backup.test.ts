@@ -140,15 +140,9 @@ test.each([
 })
 
 test.each([
-  ['backup create unused --every 500ms', '--every must be 1s to 1h'],
   ['backup create unused --every 5s --partial', 'only consistent restore points'],
   ['backup create unused --every 5s --data unused', '--every is for a running cluster'],
-  ['backup verify unused --at yesterday', '--at must be an age such as -1h or a time'],
-  ['backup verify unused --at 2027-01-01T12:00:00', 'has no time zone'],
-  ['backup verify unused --at 2027-01-01', 'has no time zone'],
-  ['backup verify unused --at 2999-01-01T12:00:00Z', 'is in the future'],
   ['backup verify unused --at -1h --all', '--all and --at'],
-  ['server format --plan unused --node n1 --data unused --at -1h', 'give --at with --new-plan'],
 ])('quorate %s is refused', async (line, message) => {
   expect(await quorate(...line.split(' '))).toMatchObject({
     exitCode: 2,
