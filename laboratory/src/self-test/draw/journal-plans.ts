@@ -43,10 +43,10 @@ const usualDurationMs = 15_000
 const jumpLengthsMs: readonly number[] = [400, 1_500, 4_000]
 
 /** Returns a rate at which a round takes a good part of its interval, so that the journal copies ahead of its cuts. */
-function lowRateOf({ workload, large }: Plan): number {
+function lowRateOf({ workload, large, held }: Plan): number {
   const { producers, burst, valueBytes, everyMs } = workload
   const sent = Math.ceil((producers * burst * valueBytes * 1000) / everyMs)
-  return large === undefined ? Math.max(8_192, sent) : 2 * mebibyte
+  return large === undefined ? Math.max(8_192, sent, held?.valueBytes ?? 0) : 2 * mebibyte
 }
 
 /** Makes the intervals longer in a long plan, which limits the cost of its run. */
