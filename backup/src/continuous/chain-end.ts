@@ -2,7 +2,7 @@
 import { metadataKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
 import { orDamage, readCatalog } from '../files/catalog.ts'
-import { type BackupFolder, DamagedFileError } from '../files/layout.ts'
+import { type BackupFolder, checkOwner, DamagedFileError } from '../files/layout.ts'
 import type { BackupManifest } from '../files/manifest.ts'
 import { presentIds, readBackup } from '../files/reader.ts'
 import { type PointLog, readHeader } from '../journal/header.ts'
@@ -31,10 +31,7 @@ export function findJournalStart(
 ): JournalStart | undefined {
   const catalog = readCatalog(from)
   if (catalog instanceof DamagedFileError) return undefined
-  if (catalog.clusterId !== clusterId) {
-    const detail = `${from.folder} holds backups of cluster ${catalog.clusterId}, but this is cluster ${clusterId}`
-    throw new QuorateError('QUORATE_BACKUP_FOREIGN', detail)
-  }
+  checkOwner(from, catalog.clusterId, clusterId)
   if (!catalog.hasJournal) return undefined
   let backup: BackupManifest | undefined
   let hasDamagedManifest = false

@@ -36,7 +36,7 @@ export interface ContinuousOptions
   readonly reportEveryMs?: number | undefined
   /** True if full backups remove older ones. */
   readonly prunes?: boolean | undefined
-  /** Called for each object once it is stored. Only a restore point has a cut. */
+  /** Called for each object once it is stored. `cut` is given only if the object is a restore point. */
   stored?(object: { readonly name: string; readonly sizeBytes: number }, cut?: PointCut): void
   /** Called after each successful round, even if nothing had changed. `pointMs` is the time of the newest point. */
   upToDate?(pointMs: number): void

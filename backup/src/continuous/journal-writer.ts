@@ -88,7 +88,7 @@ export class JournalWriter {
   #open: HashedFile | undefined
   #sections: { readonly range: OpenRange; readonly sizeBytes: number }[] = []
   #createdFiles = 0
-  /** The hour whose directory is known to be durable. */
+  /** The name of the last directory in `journal/` that this writer has created and fsynced. There is one for each hour. */
   #readyHour: string | undefined
 
   constructor(options: JournalWriterOptions, end: ChainEnd) {

@@ -9,7 +9,7 @@ import { shardName } from '../files/manifest.ts'
 import type { PointCut, PointLog } from '../journal/header.ts'
 import { type BackupCut, takeCut } from '../online/cut.ts'
 import { committedIn, type Listing, listLogs } from '../online/listing.ts'
-import { LogCopy } from '../online/log-copy.ts'
+import { type CopyTarget, copiesMax, LogCopy } from '../online/log-copy.ts'
 import { type BackupRun, incomplete } from '../online/run.ts'
 import { Sources } from '../online/sources.ts'
 import type { ChainEnd, JournalWriter } from './journal-writer.ts'
@@ -20,19 +20,11 @@ export interface RoundOptions {
   readonly pauseMs?: number | undefined
   /** Called often while entries are copied. `totalBytes` is an estimate. */
   progress?(doneBytes: number, totalBytes: number): void
-  /** Called when an object is stored. Only a restore point has a cut. */
+  /** Called when an object is stored. `cut` is given only if the object is a restore point. */
   stored(object: { readonly name: string; readonly sizeBytes: number }, cut?: PointCut): void
   warn(text: string): void
 }
 
-/** A log, and the index up to which it must be copied. */
-interface Target {
-  readonly shard: ShardId
-  readonly index: number
-}
-
-/** The number of logs that are copied at a time. Each has at most one request in flight, which bounds the memory. */
-const copiesMax = 8
 /** Followers learn with the next heartbeat what is committed. After this wait they can spare the leaders the reads. */
 const heartbeatMs = 100
 /** If the copy of a round takes longer than this, the next round copies most of its entries before its cut. */
@@ -155,7 +147,7 @@ export class Rounds {
   }
 
   /** Copies logs, and stores each object that fills up. Returns why one of them could not be copied, if that is so. */
-  *#copy(targets: readonly Target[], mustEnd = (): boolean => false): Task<string | undefined> {
+  *#copy(targets: readonly CopyTarget[], mustEnd = (): boolean => false): Task<string | undefined> {
     const writer = this.#writer
     const entriesLeft = (): number =>
       targets.reduce(
@@ -185,7 +177,7 @@ export class Rounds {
   }
 
   /** An exception is kept until all copies have ended, so that none of them writes after the writer has rolled back. */
-  *#copyFrom(queue: Iterable<Target>, attempt: CopyAttempt): Task {
+  *#copyFrom(queue: Iterable<CopyTarget>, attempt: CopyAttempt): Task {
     for (const { shard, index } of queue) {
       if (attempt.mustPause()) return
       const log = this.#writer.log(shard)

@@ -14,6 +14,14 @@ import type { ListedReplica } from './listing.ts'
 import { obstacleOf } from './run.ts'
 import type { Sources } from './sources.ts'
 
+/** A log, and the index up to which it must be copied. */
+export interface CopyTarget {
+  readonly shard: ShardId
+  readonly index: number
+}
+
+/** The number of logs that are copied at a time. Each has at most one request in flight, which bounds the memory. */
+export const copiesMax = 8
 /** How often retention may overtake the copy of a log, or a cut, before the backup fails. */
 export const retentionTriesMax = 3
 

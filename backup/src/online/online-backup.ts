@@ -27,7 +27,7 @@ import {
 } from '../salvage/journal-logs.ts'
 import { type BackupCut, type CutLog, type CutOptions, takeCut } from './cut.ts'
 import { committedIn, type ListedLog, type Listing, listedBytes, listLogs } from './listing.ts'
-import { retentionTriesMax } from './log-copy.ts'
+import { type CopyTarget, copiesMax, retentionTriesMax } from './log-copy.ts'
 import { ReusingCopy } from './reusing-copy.ts'
 import { BackupRun, type BackupRunOptions, giveUpMs, incomplete, retryMs } from './run.ts'
 import { Sources } from './sources.ts'
@@ -65,19 +65,11 @@ export interface BackupResult {
 
 export type BackupOutcome = { readonly value: BackupResult } | { readonly error: unknown }
 
-/** A log, and the index up to which it must be copied. */
-interface Target {
-  readonly shard: ShardId
-  readonly index: number
-}
-
 /** A log that no replica could supply. */
-interface Unread extends Target {
+interface Unread extends CopyTarget {
   readonly obstacle: string
 }
 
-/** The number of logs that are copied at a time. Each has at most one request in flight, which bounds the memory. */
-const copiesMax = 8
 /** The copy before the cut is repeated, up to `passesMax` times, while it takes longer than `quickPassMs`. */
 const quickPassMs = 10_000
 const passesMax = 3
@@ -239,7 +231,7 @@ class OnlineBackup {
     return this.#sources.listing.logs.get(shardKey(shard))
   }
 
-  #isDeleted({ shard }: Target): boolean {
+  #isDeleted({ shard }: CopyTarget): boolean {
     return !this.#sources.listing.topics.has(shard.topicId)
   }
 
@@ -269,7 +261,7 @@ class OnlineBackup {
     const { disk, folder } = this.#writer
     const shards = [this.#copyOf(metadataShard).writer.finish()]
     const { topics } = replayMetadata({ disk, folder, manifest: { plan, shards } }).state
-    // The files that this stores are among those from which `keepBestPrefix` chooses.
+    // Copy these logs from the journal into data files first, so that `keepBestPrefix` can choose them too.
     const keys = new Set(partitions.map(shardKey))
     const earlier = earlierLogs(this.#writer)
     const { point, problems } = storeJournalLogs(this.#writer, earlier, this.#options, (key) =>
@@ -330,14 +322,14 @@ class OnlineBackup {
   }
 
   /** Makes one attempt to copy each log, `copiesMax` at a time. Returns those that no replica could supply. */
-  *#copyAll(targets: readonly Target[]): Task<Unread[]> {
+  *#copyAll(targets: readonly CopyTarget[]): Task<Unread[]> {
     const queue = targets.values()
     const unread: Unread[] = []
     yield* all(Array.from({ length: copiesMax }, () => this.#copyFrom(queue, unread)))
     return unread
   }
 
-  *#copyFrom(queue: Iterable<Target>, unread: Unread[]): Task {
+  *#copyFrom(queue: Iterable<CopyTarget>, unread: Unread[]): Task {
     for (const { shard, index } of queue) {
       const outcome = yield* this.#copyOf(shard).copyTo(index)
       if (outcome === 'overtaken') throw this.#overtakenError(shard)

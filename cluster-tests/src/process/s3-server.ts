@@ -1,14 +1,16 @@
 // An S3 server for tests: SeaweedFS or `rclone serve s3`, in a temporary folder, with all its ports on loopback and with
 // credentials that nobody else knows. Give `environment` to every command that uses it, so that the AWS SDK never looks
 // for other settings, credentials or endpoints.
-import { type ChildProcess, spawn } from 'node:child_process'
+
+import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { S3Client } from '@aws-sdk/client-s3'
-import { disownProcess, ownProcess, temporaryFolder, waitUntil } from 'quorate/laboratory'
+import { temporaryFolder, waitUntil } from 'quorate/laboratory'
 import { freePort } from './postgres-server.ts'
+import { watchServer } from './watch-server.ts'
 
 export const s3ServerKinds = ['seaweedfs', 'rclone'] as const
 export type S3ServerKind = (typeof s3ServerKinds)[number]
@@ -70,7 +72,7 @@ export async function startS3Server(
   const [program, ...words] = await commands[kind](folder, port, login)
   const env = { HOME: folder, TMPDIR: folder }
   const child = spawn(join(s3Programs, program!), words, { cwd: folder, env, detached: true })
-  const log = await logOf(child)
+  const log = await watchServer(child)
   const endpoint = `http://127.0.0.1:${port}`
   const client = new sdk.S3Client({
     endpoint,
@@ -121,21 +123,6 @@ export async function startS3Server(
     stop,
     [Symbol.asyncDispose]: stop,
   }
-}
-
-/** Registers the process, so that it ends with the tests. Returns a function that gives the end of its output. */
-async function logOf(child: ChildProcess): Promise<() => string> {
-  let log = ''
-  for (const stream of [child.stdout!, child.stderr!]) {
-    stream.on('data', (text) => {
-      log = `${log}${text}`.slice(-4000)
-    })
-  }
-  await once(child, 'spawn')
-  const pid = child.pid!
-  ownProcess(pid)
-  child.once('exit', () => disownProcess(pid))
-  return () => log
 }
 
 const commands: Record<

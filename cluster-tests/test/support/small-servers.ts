@@ -1,13 +1,15 @@
 // Redis and pgbouncer of a test's own: in a temporary folder, on loopback, behind a password that nobody
 // else knows. They end with the test.
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { chownSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
-import { disownProcess, ownProcess, temporaryFolder, waitUntil } from 'quorate/laboratory'
+import { temporaryFolder, waitUntil } from 'quorate/laboratory'
 import { onTestFinished } from 'vitest'
 import { freePort, ownerOfServer, type PostgresServer } from '../../src/process/postgres-server.ts'
+import { watchServer } from '../../src/process/watch-server.ts'
 
 type Program = 'redis-server' | 'pgbouncer'
 
@@ -36,18 +38,9 @@ async function start(program: Program, files: Record<string, string[]>, words: s
   }
   const launch = async () => {
     child = spawn(pathOf(program) ?? program, ['./settings', ...words], { ...owner, cwd, env: {} })
-    let log = ''
-    for (const stream of [child.stdout!, child.stderr!]) {
-      stream.on('data', (text) => {
-        log = `${log}${text}`.slice(-4000)
-      })
-    }
-    await once(child, 'spawn')
-    const pid = child.pid!
-    ownProcess(pid)
-    child.once('exit', () => disownProcess(pid))
-    const isReady = () => /Ready to accept|\+monitor|process up/.test(log)
-    await waitUntil(`${program} listens`, isReady, { timeoutMs: 30_000, explain: () => log })
+    const log = await watchServer(child)
+    const isReady = () => /Ready to accept|\+monitor|process up/.test(log())
+    await waitUntil(`${program} listens`, isReady, { timeoutMs: 30_000, explain: log })
   }
   onTestFinished(crash)
   await launch()

@@ -47,7 +47,7 @@ export function continuedTraffic(earlier: readonly FeatureHooks[]): ContinuedTra
 
 /** What is restored. */
 export interface RestoreSubject extends ContinuedTraffic, Pick<ObservedRestore, 'count'> {
-  /** The backup, or the unpacked point of a journal. */
+  /** The logs to restore. They come from a backup, or from a restore point that was unpacked from the journal. */
   readonly backup: Backup
   /** What the operator asks for to get it. */
   readonly choice: PointChoice

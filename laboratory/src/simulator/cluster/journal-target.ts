@@ -128,7 +128,7 @@ const readerFaults: BucketFaults = {
 export class BucketTarget implements JournalTarget {
   appeared: JournalTarget['appeared'] = () => {}
   readonly bucket: SimulatedBucket
-  /** The views draw from their own numbers, so that adding a check does not change the run. */
+  /** The checkers read the bucket with their own random generator, so that adding a check does not change the run. */
   readonly #viewRandom: Random
 
   constructor({ simulation, plan }: SimulatedCluster, journal: PlanJournal) {
