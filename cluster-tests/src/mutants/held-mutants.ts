@@ -193,6 +193,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a delayed record is released with one that is due before it',
     patches: [
       inPartition('held/due-records')('firstDueMs <= nowMs &&', 'firstDueMs <= nowMs + 20 &&'),
+      inPartition('held/due-records')('if (dueMs <= nowMs) return false', 'return false'),
     ],
     says: /is early by/,
   },

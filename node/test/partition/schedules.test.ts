@@ -304,6 +304,69 @@ test('a partition holds 10,000 schedules whatever its retention, and each can st
   ])
 })
 
+// Guarantee 46.
+describe('after a clock that was ahead has been corrected', () => {
+  const timer = (name: string, afterMs: number): BundledRecord => ({
+    batch: batchWith(name, name),
+    timer: name,
+    delay: { afterMs },
+  })
+
+  /** Sets two timers, and leaves them queued for their release by a clock that is 7 s ahead for a moment. */
+  function withQueuedTimers(meanwhile = (_rig: ScheduleRig) => {}) {
+    const rig = new ScheduleRig()
+    rig.bundle([timer('soon', 500), timer('late', 5000)])
+    const { log } = rig.led.leadership.host
+    const reads: Parameters<typeof log.read>[] = []
+    vi.spyOn(log, 'read').mockImplementationOnce((...given) => void reads.push(given))
+    rig.shiftMs += 7000
+    rig.run(1000)
+    meanwhile(rig)
+    rig.shiftMs -= 7000
+    log.read(...reads[0]!)
+    rig.settle()
+    return rig
+  }
+
+  test('a record that was read for its release waits until it is due', () => {
+    const rig = withQueuedTimers()
+    rig.run(3999)
+    expect(rig.read()).toEqual(['soon'])
+    rig.run(1)
+    expect([rig.read(), rig.failures]).toEqual([['soon', 'late'], []])
+  })
+
+  test('such a record is listed once and can be fired, even if the heap was rebuilt meanwhile', () => {
+    const rig = withQueuedTimers((rig) => {
+      for (let round = 0; round < 10; round += 1)
+        rig.bundle(new Array(250).fill(timer('other', 3_600_000)))
+    })
+    const listed: number[] = []
+    rig.led.visitDelayed((number) => listed.push(number) > 0)
+    expect(listed.filter((number) => number === 2)).toEqual([2])
+    rig.transact({ kind: 'reschedule', action: 'fire', target: timerHash('late') })
+    expect(rig.read()).toEqual(['soon', 'late'])
+  })
+
+  test('a schedule writes no more of the ticks that seemed overdue', () => {
+    const rig = new ScheduleRig()
+    rig.bundle([schedule('a')])
+    const { shiftMs } = rig
+    const { leadership } = rig.led
+    rig.shiftMs += 900_000
+    // The leader asks this before each round of ticks, so the clock is corrected after the first round.
+    const asked = vi.spyOn(leadership, 'wouldRefuse').mockImplementation(() => {
+      if (leadership.machine.nextOffset > 0) rig.shiftMs = shiftMs
+      return undefined
+    })
+    rig.run(3000)
+    expect([rig.ticks().length, rig.failures]).toEqual([512, []])
+    asked.mockRestore()
+    rig.run(511_000)
+    expect(rig.ticks().slice(511)).toEqual(['a@612', 'a@613', 'a@614'])
+  })
+})
+
 // Guarantee 92.
 describe('pausing and firing', () => {
   const asked = (action: string) =>

@@ -76,8 +76,15 @@ export class CopyQueue {
     this.#back.push(name)
   }
 
-  /** Appends copies of the next queued batches. While the queue is not empty, call it after each commit and wake-up. */
-  propose(draft: CompoundDraft, batchesOfRound = roundBatches): void {
+  /**
+   * Appends copies of the next queued batches. While the queue is not empty, call it after each commit and wake-up.
+   * `takeBack` is called just before a batch is copied. If it returns true, the batch leaves the queue without a copy.
+   */
+  propose(
+    draft: CompoundDraft,
+    batchesOfRound = roundBatches,
+    takeBack?: (name: HeldName) => boolean,
+  ): void {
     if (this.size === 0 || !this.#mayGoOn()) return
     if (this.#round === undefined) this.#begin(draft, batchesOfRound * batchBytesMin)
     const round = this.#round
@@ -90,6 +97,7 @@ export class CopyQueue {
         this.#leadership.probe.reached('held.ended-while-copied')
         continue
       }
+      if (takeBack?.(name)) continue
       if (bytes === undefined) {
         this.#readAgainLater(round)
         break

@@ -99,18 +99,23 @@ export class DueRecords {
   visit(visit: (number: number, dueMs: number) => boolean): void {
     const table = this.#leadership.machine.part(delays)
     this.#follow(table)
-    const waiting = new Set(this.#copies.names().map(({ number }) => number))
-    for (const number of this.#ticks.taken) waiting.add(number)
-    for (const number of waiting) visit(number, table.get(number)?.dueMs ?? 0)
-    // A heap that has been rebuilt has the waiting records too.
-    this.#heap.visit((number, dueMs) => waiting.has(number) || visit(number, dueMs))
+    for (const number of this.#waiting()) visit(number, table.get(number)?.dueMs ?? 0)
+    this.#heap.visit(visit)
+  }
+
+  /** Returns the records and schedules that have left the heap, and may return to it. */
+  #waiting(): Set<number> {
+    const waiting = new Set(this.#ticks.taken)
+    for (const { number } of this.#copies.names()) waiting.add(number)
+    return waiting
   }
 
   #follow(table: Delays): void {
     if (this.#nextNumber === 0 || this.#heap.size > 2 * table.size + roundBatches) {
       this.#heap = new DueHeap()
+      const waiting = this.#waiting()
       table.each((number, dueMs) => {
-        if (!this.#ticks.taken.has(number)) this.#heap.add(number, dueMs)
+        if (!waiting.has(number)) this.#heap.add(number, dueMs)
       })
       this.#nextNumber = table.nextNumber
     }
@@ -140,10 +145,21 @@ export class DueRecords {
       else this.#ticks.add(number)
     }
     this.#ticks.propose(draft)
-    this.#copies.propose(draft, share)
+    this.#copies.propose(draft, share, ({ number }) => this.#takeBackIfEarly(number, draft, nowMs))
     if (this.#copies.size > roundBatches) this.#backlogged.add(this.#leadership)
     else this.#backlogged.delete(this.#leadership)
     if (this.#copies.size === 0 && this.#watchHeap()) this.#leadership.proposeSoon()
+  }
+
+  /**
+   * Returns a queued record to the heap if it is not due at `nowMs`, and returns whether it did. The clock may have
+   * gone back since the record was queued.
+   */
+  #takeBackIfEarly(number: number, draft: CompoundDraft, nowMs: number): boolean {
+    const { dueMs } = required(draft.part(delays).get(number), 'a record that is copied is held')
+    if (dueMs <= nowMs) return false
+    this.#heap.add(number, dueMs)
+    return true
   }
 }
 

@@ -167,8 +167,10 @@ export class Ticks {
       this.#pausedUntilMs = this.#leadership.clock.monotonicMs() + retryMs
       return true
     }
-    if (loaded.turn !== undefined && isOutdated(loaded.turn, number, draft)) delete loaded.turn
-    loaded.turn ??= this.#beginTurn(schedule, batch, draft)
+    const nowMs = this.#leadership.earliestTimeMs()
+    if (loaded.turn !== undefined && isOutdated(loaded.turn, number, draft, nowMs))
+      delete loaded.turn
+    loaded.turn ??= beginTurn(schedule, batch, draft, nowMs)
     const { template, due } = loaded.turn
     if (due === undefined) return !this.#search(number, loaded.turn, draft, proposal)
     const throughMs = required(due.ticks.shift(), 'a tick remains')
@@ -181,18 +183,6 @@ export class Ticks {
     proposal.steps += 1
     proposal.byteLength += bytes.byteLength
     return false
-  }
-
-  #beginTurn({ number, recurrence }: Schedule, batch: Chunks, draft: CompoundDraft): Turn {
-    const template = acceptedTemplateOf(batch)
-    const { dueMs } = required(draft.part(delays).get(number), 'a schedule has a delayed record')
-    // If the clock has gone back since the schedule was added, no tick is due.
-    const nowMs = this.#leadership.earliestTimeMs()
-    const isPaused = draft.part(schedules).isPaused(number)
-    const turn = { template, dueMs, nowMs, isPaused, searches: dueTicks(recurrence, dueMs, nowMs) }
-    if (!isPaused || dueMs > nowMs) return turn
-    // A paused schedule is due only if it was fired, and then it writes just that tick.
-    return { ...turn, due: { skipped: 0, ticks: [dueMs], nextMs: pausedDueMs } }
   }
 
   /**
@@ -230,9 +220,29 @@ export class Ticks {
   }
 }
 
-/** Returns whether the schedule has been paused, resumed or fired since the turn began. */
-function isOutdated(turn: Turn, number: number, draft: CompoundDraft): boolean {
+function beginTurn(
+  { number, recurrence }: Schedule,
+  batch: Chunks,
+  draft: CompoundDraft,
+  nowMs: number,
+): Turn {
+  const template = acceptedTemplateOf(batch)
+  const { dueMs } = required(draft.part(delays).get(number), 'a schedule has a delayed record')
+  const isPaused = draft.part(schedules).isPaused(number)
+  // If the clock has gone back since the schedule was added, no tick is due.
+  const turn = { template, dueMs, nowMs, isPaused, searches: dueTicks(recurrence, dueMs, nowMs) }
+  if (!isPaused || dueMs > nowMs) return turn
+  // A paused schedule is due only if it was fired, and then it writes just that tick.
+  return { ...turn, due: { skipped: 0, ticks: [dueMs], nextMs: pausedDueMs } }
+}
+
+/**
+ * Returns whether the schedule has been paused, resumed or fired since the turn began, or the clock has gone back to
+ * before that time. The turn would then write or skip ticks that are not due.
+ */
+function isOutdated(turn: Turn, number: number, draft: CompoundDraft, nowMs: number): boolean {
   return (
+    nowMs < turn.nowMs ||
     draft.part(delays).get(number)?.dueMs !== (turn.nextMs ?? turn.dueMs) ||
     draft.part(schedules).isPaused(number) !== turn.isPaused
   )
