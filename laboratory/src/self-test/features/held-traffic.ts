@@ -61,6 +61,8 @@ class HeldTraffic implements FeatureHooks {
   #debts: ReadonlyMap<string, number> | undefined
   /** When a node's storage was last seen to be overloaded. */
   #overloadedMs = Number.NEGATIVE_INFINITY
+  /** Whether all partitions have had leaders at some moment since the time limits began. */
+  #hadLeaders = false
   #isCalm = false
 
   constructor({ cluster, workload, damages }: FeatureContext) {
@@ -153,6 +155,7 @@ class HeldTraffic implements FeatureHooks {
     // A graceful shutdown may outlast the faults, so restart the time limits for as long as any node is stopping.
     if (nodes.some(({ stopping }) => stopping)) this.#debts = undefined
     if (this.witness.isStorageOverloaded) this.#overloadedMs = simulation.nowMs
+    this.#hadLeaders ||= this.witness.haveLeaders
     const debts = new Map<string, number>()
     for (const [text, withinMs] of this.#owed()) {
       const sinceMs = (Number.isFinite(withinMs) && this.#debts?.get(text)) || simulation.nowMs
@@ -176,10 +179,14 @@ class HeldTraffic implements FeatureHooks {
       if (consumedFrom === undefined) yield [`${key} is not consumed`, callMs]
     }
     const releaseMs = releaseMsOf(plan.settings, simulation.nowMs - this.#overloadedMs)
-    yield* debtsOf(this.witness.ledger.account, {
+    const debts = debtsOf(this.witness.ledger.account, {
       ...{ wallMs: this.witness.wallMs, releaseMs, workMs },
       hasMember: (name) => living.some(({ producerGroup }) => producerGroup === name),
     })
+    // Only leaders can do this work, and the faults may have left none. The first elections after the faults must end
+    // within the work's time limit. The text then changes, which starts the limit for the work itself.
+    const phase = this.#hadLeaders ? '' : 'before every partition has a leader, '
+    for (const [text, withinMs] of debts) yield [phase + text, withinMs]
   }
 }
 

@@ -68,6 +68,14 @@ export class HeldWitness implements ClusterWitness {
     return this.#running().some(({ health }) => health.refusing() === 'QUORATE_OVERLOADED')
   }
 
+  /** Whether every partition that the ledger knows has a leader that is ready to release held records. */
+  get haveLeaders(): boolean {
+    const running = this.#running()
+    return [...this.ledger.account.logs.values()].every(
+      ({ key, topicId }) => this.#isGone(topicId) || running.some(({ held }) => held.led.has(key)),
+    )
+  }
+
   #running(): NodeContext[] {
     return [...this.#nodes.values()].filter(
       ({ cluster: { self } }) => this.#cluster.node(self).running,
