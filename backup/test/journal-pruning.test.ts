@@ -12,7 +12,7 @@ import { joinChunks, QuorateError } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import type { BackupFolder } from '../src/files/layout.ts'
 import type { Keep, Pruned } from '../src/files/prune.ts'
-import { backupIds } from '../src/files/reader.ts'
+import { backupIds, openBackup } from '../src/files/reader.ts'
 import { encodeHeader } from '../src/journal/header.ts'
 import {
   hourOf,
@@ -23,6 +23,7 @@ import {
   objectName,
   objectPath,
 } from '../src/journal/names.ts'
+import { choosePoint } from '../src/journal/points.ts'
 import { JournalPruning } from '../src/journal/pruning.ts'
 import { verifyPoint } from '../src/replay/verify.ts'
 import {
@@ -41,6 +42,7 @@ const firstMs = Date.UTC(2027, 0, 1)
 /** The end of a chain of journal objects. */
 interface Chain {
   readonly runId: string
+  readonly clusterId?: string
   previous?: string
   readonly indexes: Map<SourceLog, number>
 }
@@ -96,15 +98,17 @@ class Archive {
     })
     const changed = logs.filter(({ bytes }) => bytes.byteLength > 0)
     const body = Buffer.concat(changed.map(({ bytes }) => bytes))
+    const { clusterId = plan.clusterId } = chain
+    const cut = { timeMs, level: 1, plan: { ...plan, clusterId }, logs }
     const header = encodeHeader({
       name,
-      clusterId: plan.clusterId,
+      clusterId,
       previous: chain.previous,
       firstMetadataIndex: 0,
       ranges: changed.map(({ range }) => range),
       sections: changed.map(({ range, bytes }) => ({ range, sizeBytes: bytes.byteLength })),
       bodySha256: createHash('sha256').update(body).digest('hex'),
-      cut: partMs === undefined ? { timeMs, level: 1, plan, logs } : undefined,
+      cut: partMs === undefined ? cut : undefined,
     })
     this.write(name, Buffer.concat([body, header]))
     chain.previous = name
@@ -196,6 +200,27 @@ describe.each(['directory', 'bucket'] as const)('in a %s', (kind) => {
     expect(archive.names).toHaveLength(4)
   })
 
+  test("another cluster's object is neither removed, nor does it block pruning", () => {
+    const archive = new Archive(kind)
+    const [ahead, behind] = [new SourceCluster(1).add(100), new SourceCluster(1)]
+    const foreign = [behind, ahead].map(({ first }, position) => {
+      const chain = { runId: 'ffffffff', clusterId: 'f'.repeat(16), indexes: new Map([[first, 0]]) }
+      return archive.store(chain, firstMs + position)
+    })
+    archive.days(5).expectRestorable()
+    expect(archive.names).toEqual([...foreign, ...[...archive.points.keys()].slice(-4)])
+  })
+
+  test('--at accepts the gap that pruning has left, but names the lost first object after a backup', () => {
+    const archive = new Archive(kind).days(5)
+    const from = archive.open()
+    const [first] = archive.names as [string]
+    const atMs = archive.points.get(first)!
+    expect(choosePoint(from, { atMs: atMs - 1 }).base.manifest.id).toBe(backupIds(from)[0])
+    from.disk.removeSync(objectPath(from, first))
+    expect(() => choosePoint(from, { atMs })).toThrow(`${first} is missing`)
+  })
+
   test.each([
     ['cluster', 400 * 24],
     ['cluster', -400 * 24],
@@ -216,6 +241,38 @@ describe.each(['directory', 'bucket'] as const)('in a %s', (kind) => {
       expect([backupIds(archive.open()).length, archive.names.length]).toEqual([3, 4])
     },
   )
+})
+
+test('the points of a kept backup are restorable again once its lost file has been put back', () => {
+  const archive = new Archive('bucket')
+  archive.keep = 5
+  // Retention deletes the first entries, so that no later backup needs their file or writes it again.
+  const { first, rule } = archive.source
+  archive.days(1)
+  const [file] = openBackup(archive.open()).manifest.shards[1]!.files
+  archive.days(1)
+  first.startAt(first.entries.length, rule)
+  archive.days(1)
+  const { objects } = archive.bucket!
+  const key = `prod/data/${file!.sha256}`
+  const object = objects.get(key)!
+  objects.delete(key)
+  archive.days(2)
+  objects.set(key, object)
+  const kept = [...archive.points.keys()].slice(2)
+  expect(archive.names).toEqual(kept)
+  for (const name of kept)
+    expect(verifyPoint(archive.open(), name, on(newDisk())).problems).toEqual([])
+})
+
+test('the points of a kept backup stay after its manifest has been copied back into the bucket', () => {
+  const archive = new Archive('bucket')
+  archive.keep = 5
+  archive.days(3)
+  const bucket = archive.bucket!
+  const key = `prod/manifests/${backupIds(archive.open())[0]}`
+  bucket.objects.set(key, { ...bucket.objects.get(key)!, storedAtMs: bucket.nowMs })
+  expect(archive.days(1).names).toEqual([...archive.points.keys()])
 })
 
 test.each(['kill', 'power'] as const)(

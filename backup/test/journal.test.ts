@@ -1,5 +1,6 @@
 // The journal of a simulated cluster: its restore points, and what happens when the command or its directory fails.
 import { simulatedEpochMs } from '@quorate/actors/testing'
+import { restoreSnapshot, snapshotOf } from '@quorate/laboratory/simulator/devices/disk-snapshot'
 import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { metadataKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { chunksOf, joinChunks } from '@quorate/protocol'
@@ -14,7 +15,7 @@ import { isPointName, journalNames, objectPath } from '../src/journal/names.ts'
 import { choosePoint, timeOfPoint } from '../src/journal/points.ts'
 import { unpackPoint } from '../src/journal/unpack.ts'
 import { fill, Gate, kib } from './online-rig.ts'
-import { formatAll, recordsOf, restore, restorePlan, scratchOf } from './restore-rig.ts'
+import { formatAll, recordsOf, restore, restorePlan, scratchOf, startAll } from './restore-rig.ts'
 import { takeBackup } from './take-backup.ts'
 import { startJournal, type TestJournal, verifiedPoint } from './take-journal.ts'
 
@@ -194,6 +195,30 @@ test('a backup that is later than the journal is the latest point, and the next 
   pointWith(second, 1)
   expect(readHeader(second, second.objects[0]!).previous).toBeUndefined()
   expect(recordsAt(second)).toBe(35)
+})
+
+test('the longer journal of a history that was rolled back does not hide later backups and points', () => {
+  const node = cluster.node('n1')
+  cluster.crash('n1')
+  const copy = snapshotOf(node.disk, '/data')!
+  const start = (): void => {
+    startAll(cluster)
+    client = cluster.client('n1')
+  }
+  start()
+  const lost = startJournal(cluster)
+  lost.nextPoint()
+  for (const topic of ['a', 'b', 'c']) client.create(topic)
+  pointWith(lost, 30)
+  lost.stop()
+  cluster.crash('n1')
+  restoreSnapshot(node.disk, '/data', copy)
+  start()
+  fill(client, 'orders', 1)
+  takeBackup(cluster, { disk: lost.disk })
+  expect(recordsAt(lost)).toBe(4)
+  pointWith(startJournal(cluster, { disk: lost.disk }), 1)
+  expect(recordsAt(lost)).toBe(5)
 })
 
 test('a log that retention has overtaken restarts with its state, and the command warns', () => {

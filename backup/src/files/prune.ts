@@ -124,7 +124,8 @@ function choose(
   const needed = new Set<string>()
   const lost = forEachManifest(target, ids.filter(isKept), (manifest) => {
     for (const { sha256 } of manifest.shards.flatMap(filesOf)) needed.add(sha256)
-    if (baseIds.has(manifest.id)) journal.addBase(manifest)
+    // A backup that lacks a file also keeps its journal, because the operator may still put that file back.
+    if (manifest.kind === 'consistent') journal.addBase(manifest)
   })
   if (lost.length > 0) return { damaged: lost }
   return { removed: ids.filter((id) => !isKept(id)), needed, sparedSinceMs: spared?.sinceMs ?? 0 }

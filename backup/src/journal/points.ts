@@ -6,7 +6,7 @@ import { bucketOf } from '../files/bucket-access.ts'
 import { orDamage } from '../files/catalog.ts'
 import { type BackupFolder, DamagedFileError, timeOfBackupId } from '../files/layout.ts'
 import { type Backup, backupIds, chooseBackup, openBackup, readBackup } from '../files/reader.ts'
-import { type PointCut, type PointLog, readHeader, tailBytes } from './header.ts'
+import { type ObjectHeader, type PointCut, type PointLog, readHeader, tailBytes } from './header.ts'
 import {
   firstNameAfter,
   hourOf,
@@ -56,9 +56,7 @@ export function choosePoint(from: BackupFolder, choice: PointChoice = {}): Resto
   if (backupId !== undefined) return { base: openBackup(from, backupId) }
   const name = atMs === undefined ? latestPointName(from) : lastPointName(from, atMs)
   const point = lastStoredPoint(from, name, atMs)
-  // A backup may be chosen although it is dated before `name`. The objects before that name may have been pruned.
-  if (name !== undefined && atMs !== undefined)
-    checkNoneMissing(from, Math.max(timeOfPoint(point), timeOfName(name)), atMs)
+  if (atMs !== undefined) checkNoneMissing(point, name, atMs)
   return point
 }
 
@@ -84,15 +82,33 @@ function lastStoredPoint(
   return { base: baseOf(from, journal), journal }
 }
 
-/** Throws if the next object shows that objects after `chosenMs` are missing, because one may be the point at `atMs`. */
-function checkNoneMissing(from: BackupFolder, chosenMs: number, atMs: number): void {
+/**
+ * Throws if the first object after `atMs` shows that objects after the chosen point are missing, because one of those
+ * may be the right point. `name` is the last point that the journal has at `atMs`, if it has one.
+ */
+function checkNoneMissing(chosen: RestorePoint, name: string | undefined, atMs: number): void {
+  const from = chosen.base
+  // The chosen backup can be dated before `name`, and the objects before that name may have been pruned.
+  const chosenMs = Math.max(timeOfPoint(chosen), name === undefined ? 0 : timeOfName(name))
   const next = chosenMs < atMs ? firstNameAfter(from, atMs) : undefined
   const header = next === undefined ? undefined : orDamage(() => readHeader(from, next))
-  const previous = header instanceof DamagedFileError ? undefined : header?.previous
+  if (header === undefined || header instanceof DamagedFileError) return
+  const { previous } = header
   if (previous === undefined || timeOfName(previous) <= chosenMs) return
+  // Pruning removes the start of the journal, but only as far as a backup has the same entries.
+  if (name === undefined && !isPartlyAfter(logsBefore(header), logsOfPoint(chosen))) return
   if (namesOfHour(from, hourOf(previous)).includes(previous)) return
   const problem = `is missing; the last restore point before it is ${new Date(chosenMs).toISOString()}, which --at can choose`
   throw new DamagedFileError(objectPath(from, previous), problem)
+}
+
+/** Returns where the logs ended before an object, as far as its header shows that. */
+function logsBefore({ ranges, cut }: ObjectHeader): PointLog[] {
+  const changed = new Set(ranges.map(({ shard }) => shardKey(shard)))
+  return [
+    ...(cut?.logs ?? []).filter(({ shard }) => !changed.has(shardKey(shard))),
+    ...ranges.flatMap(({ shard, before, state }) => (state ? [] : { shard, end: before })),
+  ]
 }
 
 /**
@@ -140,10 +156,17 @@ export function readPoint(from: BackupFolder, name: string): JournalPoint {
   return { ...cut, name, sha256, clusterId, firstMetadataIndex }
 }
 
-/** Returns true if some log of `one` ends after the same log of `other`. */
+/**
+ * Returns true if some log of `one` ends after the same log of `other`, by its index or by its append time. Within one
+ * history, a later append time implies a higher index. If a cluster was rolled back to copies of its disks, its new
+ * history has lower indexes but later times than the lost one, so neither is taken for a continuation of the other.
+ */
 export function isPartlyAfter(one: readonly PointLog[], other: readonly PointLog[]): boolean {
-  const ends = endIndexes(other)
-  return one.some(({ shard, end }) => end.index > (ends.get(shardKey(shard)) ?? end.index))
+  const ends = new Map(other.map(({ shard, end }) => [shardKey(shard), end]))
+  return one.some(({ shard, end }) => {
+    const otherEnd = ends.get(shardKey(shard)) ?? end
+    return end.index > otherEnd.index || end.appendTimeMs > otherEnd.appendTimeMs
+  })
 }
 
 /** Adds to the error about a journal object which point lies before that object, and does not need it. */

@@ -94,7 +94,8 @@ export class JournalPruning implements JournalPruner {
 
 /**
  * Yields the objects before the first one that has anything beyond `backup`. The newest point always stays, because a
- * running command continues from it. A damaged object goes once the backup includes a later point.
+ * running command continues from it. A damaged object is yielded once the backup includes a later point. An object of
+ * another cluster is skipped. It can be left over in a prefix that was emptied while its journal was being written.
  */
 function* unneededObjects(
   from: BackupFolder,
@@ -107,6 +108,7 @@ function* unneededObjects(
     for (const object of announcedObjects(from, hour)) {
       const header = orDamage(() => readHeader(from, object.name))
       if (header instanceof DamagedFileError) damaged.push(object)
+      else if (header.clusterId !== backup.clusterId) continue
       else if (!isIncluded(header)) return
       else {
         if (header.cut !== undefined) {
