@@ -8,13 +8,10 @@ import { BucketError } from '@quorate/backup/files/bucket-access'
 import type { BackupFolder } from '@quorate/backup/files/layout'
 import type { BackupLock } from '@quorate/backup/files/lock.io'
 import { GuidedError } from '../common/errors.ts'
-import { printable } from '../common/text.ts'
-import { type ProgressBar, progressBar } from './progress.ts'
-import { quietMs } from './waiting.ts'
+import { reportProgress } from './child.ts'
+import { progressBar } from './progress.ts'
+import { waitingNotes } from './waiting.ts'
 
-const repeatMs = 30_000
-/** At most this many obstacles are printed within `repeatMs`, because a server may word each of its errors differently. */
-const notesMax = 3
 /** The wait for smaller uploads, such as the catalog, is not worth a progress bar. */
 const shownBytesMin = 1024 * 1024
 
@@ -24,10 +21,16 @@ export async function withBucket<Result>(
 ): Promise<Result> {
   const bar = progressBar()
   const store = new S3Store({ bucket, stalled: letCtrlCEndProcess })
+  // A slow upload can take hours. Waiting for it counts as progress, because a request that stalls misses its deadline.
+  const waiting = (obstacle: string, waitedMs: number): void => {
+    reportProgress()
+    waitingNotes.waiting(obstacle, waitedMs)
+  }
   const uploading = (doneBytes: number, totalBytes: number): void => {
+    reportProgress()
     if (totalBytes >= shownBytesMin) bar.show('uploading', doneBytes, totalBytes)
   }
-  const disk = new BucketDisk({ store, folder, waiting: obstacleNotes(bar), uploading })
+  const disk = new BucketDisk({ store, folder, waiting, uploading })
   try {
     disk.checkAccess()
     const result = await use({ disk, folder })
@@ -58,18 +61,4 @@ function letCtrlCEndProcess(): void {
   setTimeout(() => {
     for (const handler of handlers) process.on('SIGINT', handler)
   }, 0)
-}
-
-/** Prints each obstacle that lasts, and repeats it every `repeatMs`. */
-function obstacleNotes(bar: ProgressBar): (obstacle: string, waitedMs: number) => void {
-  const told = new Set<string>()
-  let sinceMs = 0
-  return (obstacle, waitedMs) => {
-    if (performance.now() - sinceMs >= repeatMs) told.clear()
-    if (waitedMs < quietMs || told.has(obstacle) || told.size >= notesMax) return
-    if (told.size === 0) sinceMs = performance.now()
-    told.add(obstacle)
-    bar.clear()
-    process.stderr.write(`waiting: ${printable(obstacle)}\n`)
-  }
 }

@@ -1,23 +1,21 @@
 // `quorate backup create --every` stores restore points until it is stopped. Its full backups run in a child process,
 // which is the same command line under another process title. They hash and upload much more than a round does,
 // and would otherwise delay the points.
-import { type ChildProcess, fork } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import type { TakenBackup, TakenOutcome } from '@quorate/backup/continuous/backup-schedule'
 import {
   backUpContinuously,
   type ContinuousOptions,
 } from '@quorate/backup/continuous/continuous-backup'
-import { incomplete } from '@quorate/backup/online/run'
 import { durationText } from '@quorate/node/text/units'
 import { requesterOf } from '@quorate/protocol/private'
 import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
 import { printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
-import { childTitle } from './child.ts'
 import { withBackupTarget } from './folder.ts'
 import { progressBar } from './progress.ts'
-import { quietMs, timerHost, waitingNotes } from './waiting.ts'
+import { startChild } from './start-child.ts'
+import { timerHost, waitingNotes } from './waiting.ts'
 
 type Settings = Pick<ContinuousOptions, 'everyMs' | 'bytesPerSecond' | 'pauseMs' | 'prunes'>
 
@@ -56,10 +54,8 @@ function storePoints(
     bar.clear()
     process.stderr.write(`${printable(text)}\n`)
   }
-  let notes = waitingNotes(bar)
   let child: ChildProcess | undefined
   let toldAtMs = Number.NEGATIVE_INFINITY
-  let roundAtMs = performance.now()
   const warnings = new Set<string>()
   const options: ContinuousOptions = {
     ...given,
@@ -68,11 +64,12 @@ function storePoints(
     runId: randomBytes(4).toString('hex'),
     takeBackup(done) {
       say('taking a full backup')
-      // A backup that the signal has ended is no failure to warn about.
-      child = startChild((outcome) => signal.aborted || done(outcome))
+      const words = process.argv.slice(1)
+      // If the signal has ended the child, its failure needs no warning.
+      child = startChild(words, given.bytesPerSecond, (outcome) => signal.aborted || done(outcome))
     },
     progress: (doneBytes, totalBytes) => bar.show('catching up', doneBytes, totalBytes),
-    waiting: (obstacle) => notes.waiting(obstacle),
+    waiting: (obstacle) => waitingNotes.waiting(obstacle),
     warn(text) {
       if (!warnings.has(text)) say(`warning: ${text}`)
       warnings.add(text)
@@ -81,17 +78,14 @@ function storePoints(
       bar.clear()
       const isDue = performance.now() - toldAtMs >= repeatMs
       if (isDue) warnings.clear()
-      // A late point ends a wait that has probably been printed, so the log must say that it is over.
-      const isLate = performance.now() - roundAtMs >= given.everyMs + quietMs
-      roundAtMs = performance.now()
-      if (isDue || isLate || notes.hasTold()) {
+      // If the log shows a wait, it must also show that the wait is over.
+      if (waitingNotes.endWait() || isDue) {
         const time = new Date(pointMs).toISOString()
         say(
           `the newest restore point is ${time}, and one is added every ${durationText(given.everyMs)} if anything has changed`,
         )
         toldAtMs = performance.now()
       }
-      notes = waitingNotes(bar)
     },
   }
   return new Promise<number>((resolve, reject) => {
@@ -106,25 +100,4 @@ function storePoints(
     bar.clear()
     child?.kill()
   })
-}
-
-/** Starts a full backup. The child prints its own result or error, and both go to standard error. */
-function startChild(done: (outcome: TakenOutcome) => void): ChildProcess {
-  const [, script = '', ...args] = process.argv
-  const execArgv = [...process.execArgv, `--title=${childTitle}`]
-  const child = fork(script, args, { execArgv, stdio: ['ignore', 2, 2, 'ipc'] })
-  let taken: TakenBackup | undefined
-  let failure: Error | undefined
-  child.on('message', (message) => {
-    taken = message as TakenBackup
-  })
-  child.on('error', (error) => {
-    failure = error
-  })
-  child.once('close', (code, signal) => {
-    const ending = signal === null ? `exited with ${code}` : `was ended by ${signal}`
-    const detail = `the process for the full backup ${failure ? `failed: ${failure.message}` : ending}`
-    done(taken === undefined ? { error: incomplete(detail) } : { value: taken })
-  })
-  return child
 }

@@ -19,7 +19,7 @@ import { type ClientOptions, withClient } from '../common/connection.ts'
 import { InterruptedError, UsageError } from '../common/errors.ts'
 import { type OutputFormat, printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
-import { becomeChild, tellParent } from './child.ts'
+import { becomeChild, reportingDisk, reportProgress, tellParent } from './child.ts'
 import { type BackupTarget, withBackupTarget } from './folder.ts'
 import { keepOf } from './keep.ts'
 import { type BackupSummary, summaryOf } from './list.ts'
@@ -301,21 +301,21 @@ async function copyCluster(
   const { backUpCluster } = await import('@quorate/backup/online/online-backup')
   signal.throwIfAborted()
   const bar = progressBar()
-  const notes = waitingNotes(bar)
   const options: OnlineBackupOptions = {
     ...settings,
-    disk,
+    disk: settings.hasJournal ? reportingDisk(disk) : disk,
     folder,
     lock,
     host: timerHost,
     request: requesterOf(admin),
     progress: (doneBytes, totalBytes) => {
-      notes.progressed()
+      reportProgress()
+      waitingNotes.endWait()
       bar.show('copying', doneBytes, totalBytes)
     },
     checking: (doneBytes, totalBytes) => bar.show('checking', doneBytes, totalBytes),
     unpacking: (doneBytes, totalBytes) => bar.show('unpacking', doneBytes, totalBytes),
-    waiting: notes.waiting,
+    waiting: (obstacle) => waitingNotes.waiting(obstacle),
   }
   return new Promise<BackupResult>((resolve, reject) => {
     const stop = backUpCluster(options, (outcome) => {

@@ -2,17 +2,23 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, rmSync } from 'node:fs'
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
+import { pipeline } from 'node:stream'
 import { topic } from '@quorate/client'
 import { quorateScript, runCommand, waitUntil } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
+import { startS3Server } from '../../../src/process/s3-server.ts'
 import { plannedCluster } from '../../process/support.ts'
+import { needs } from '../../support/needs.ts'
 
 const orders = topic('orders', { codec: 'text' })
 const quorate = (...words: string[]) => runCommand(process.execPath, [quorateScript, ...words])
 
-function startJournal(...words: string[]) {
-  const env = { ...process.env, QUORATE_CREDENTIALS: '' }
+const startJournal = (...words: string[]) => startJournalWith({}, words)
+
+function startJournalWith(environment: Readonly<Record<string, string>>, words: string[]) {
+  const env = { ...process.env, QUORATE_CREDENTIALS: '', ...environment }
   const child = spawn(process.execPath, [quorateScript, 'backup', 'create', ...words], { env })
   onTestFinished(() => void child.kill('SIGKILL'))
   const printed = { stdout: '', stderr: '' }
@@ -113,6 +119,38 @@ test('a point whose backup has been pruned is neither listed nor verified', asyn
   expect(await quorate('backup', 'verify', folder, '--all')).toMatchObject({ exitCode: 0 })
   const listed = JSON.parse((await quorate('backup', 'ls', folder, '-o', 'json')).stdout)
   expect(listed).toMatchObject([{ kind: 'consistent' }])
+})
+
+test('the log shows the start and the end of a bucket outage', needs('s3-servers'), async () => {
+  await using server = await startS3Server('rclone')
+  const sockets = new Set<Socket>()
+  let isDown = false
+  const proxy = createServer((socket) => {
+    if (isDown) return void socket.destroy()
+    const upstream = connect(Number(new URL(server.endpoint).port), '127.0.0.1')
+    sockets.add(socket)
+    pipeline(socket, upstream, socket, () => sockets.delete(socket))
+  }).listen(0, '127.0.0.1')
+  onTestFinished(() => void proxy.close())
+  await once(proxy, 'listening')
+  const endpoint = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`
+  const cluster = await plannedCluster({ nodes: 1 })
+  const journal = startJournalWith(
+    { ...server.environment, AWS_ENDPOINT_URL: endpoint, AWS_ENDPOINT_URL_S3: endpoint },
+    [`s3://${server.bucket}/prod`, '--every', '1s', '--server', cluster.node('n1').address],
+  )
+  await journal.says('the newest restore point is')
+
+  isDown = true
+  for (const socket of sockets) socket.destroy()
+  journal.printed.stderr = ''
+  await (await cluster.connect()).admin.createTopic('orders')
+  await journal.says(`waiting: s3://${server.bucket}: ${endpoint} has closed the connection`)
+  expect(journal.printed.stderr).not.toContain('the newest restore point is')
+  isDown = false
+  await journal.says('the newest restore point is')
+  expect(await journal.end('SIGTERM')).toBe(0)
+  expect(journal.printed.stderr.match(/the newest restore point is/g)).toHaveLength(1)
 })
 
 test.each([
