@@ -243,6 +243,21 @@ describe.each(['directory', 'bucket'] as const)('in a %s', (kind) => {
   )
 })
 
+test('--at names a lost point although the parts of the next one lie before the given time', () => {
+  const archive = new Archive('directory')
+  const round = (): string => {
+    const partMs = archive.nowMs + 1
+    archive.pass().store(archive.chain, partMs)
+    return archive.store()
+  }
+  const [first, lost] = [round(), round(), round()] as const
+  const from = archive.open()
+  from.disk.removeSync(objectPath(from, lost))
+  const atMs = archive.points.get(lost)! + hourMs
+  expect(() => choosePoint(from, { atMs })).toThrow(`${lost} is missing`)
+  expect(choosePoint(from, { atMs: archive.points.get(first)! }).journal?.name).toBe(first)
+})
+
 test('the points of a kept backup are restorable again once its lost file has been put back', () => {
   const archive = new Archive('bucket')
   archive.keep = 5

@@ -160,7 +160,7 @@ export class BucketDisk implements Disk {
     )
   }
 
-  /** After a failure, another call tries the failed uploads again. */
+  /** Waits for all uploads and deletions. After a failure, another call tries the failed uploads again. */
   syncFolder(folder: string, done: Done): void {
     this.#changes.wait(() => !this.#changes.has(), asDiskError(folder, done))
   }
@@ -205,7 +205,7 @@ export class BucketDisk implements Disk {
     return true
   }
 
-  /** Runs `start`, which returns true if it has started a change, and calls `done` once there is room for another. */
+  /** Runs `start`, which returns true if it has started a change, and calls `done` once the queue has room for another. */
   #changeThen(start: () => boolean, path: string, done: Done): void {
     try {
       const isStarted = start()
@@ -233,7 +233,7 @@ export class BucketDisk implements Disk {
 
   #readAhead(reads: readonly PlannedRead[]): void {
     const planned = reads.map(({ path, ...read }) => ({ ...read, key: this.#keyOf(path) }))
-    // An object that is still being changed is read when it is opened.
+    // An object with a pending upload or deletion is not read ahead, because the result could be outdated.
     this.#downloads.announce(
       planned.filter(({ key }) => !this.#changes.has((each) => each === key)),
     )
@@ -266,7 +266,7 @@ export class BucketDisk implements Disk {
   }
 }
 
-/** A callback can only take a `DiskError`. `quorateErrorOf` turns it back into the `BucketError` that is its cause. */
+/** Wraps a `BucketError` in a `DiskError`, which is all that a disk's callback takes. `quorateErrorOf` unwraps it again. */
 function asDiskError(path: string, done: Done): (error: BucketError | undefined) => void {
   return (error) => done(error && new DiskError('OTHER', path, error.message, error))
 }

@@ -1,5 +1,5 @@
 // Frees the buffers that have carried a transfer. V8 would let about 64 MiB of them pile up in each thread, because
-// they take little room on its heap. A collection of the young generation takes less than a millisecond.
+// they count for little on its heap. A collection of the young generation takes less than a millisecond.
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 

@@ -133,7 +133,7 @@ export class OpenObject {
   #streamEnd: number
   /** The end of the last read. */
   #readEnd = -1
-  /** The number of bytes read since the reader last jumped, without the first of those reads. */
+  /** The bytes of the current run of sequential reads, without its first read. They decide how far to read ahead. */
   #sequentialBytes = 0
 
   constructor(downloads: BucketDownloads, key: string, part: ObjectPart, isWhole: boolean) {

@@ -4,7 +4,7 @@ import type { ObjectStore, StoreOutcome, StoreReplies, StoreRequest } from './ob
 
 /** A request with its retries. */
 export interface BucketCall<Value> {
-  /** It is undefined until the call has ended. */
+  /** The value or the final error. It is undefined until the call has ended. */
   outcome: { readonly value: Value } | { readonly error: BucketError } | undefined
   /** The caller sets this once it no longer needs the result, which prevents further attempts. */
   isAbandoned: boolean

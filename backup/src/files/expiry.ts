@@ -18,14 +18,17 @@ export interface DatedBackup {
   readonly isBase: boolean
 }
 
-/** The times within which every backup and restore point stays. */
+/** The period within which no backup or restore point may be removed. */
 export interface KeptPeriod {
   readonly sinceMs: number
-  /** The present, by the clock that is ahead. Anything with a later time was misdated. */
+  /** The current time by the cluster's clock or the command's, whichever is later. Anything after it was misdated. */
   readonly untilMs: number
 }
 
-/** Returns the period that both clocks allow. The newest backup was just taken, so its time is the cluster's present. */
+/**
+ * Returns the period to keep. It begins at the earlier of the times that the two clocks give, so that one wrong clock
+ * removes nothing early. The newest backup was just taken, so its time stands for the cluster's clock.
+ */
 export function periodOf(backups: readonly DatedBackup[], keep: Exclude<Keep, number>): KeptPeriod {
   const clocks = [backups.at(-1)?.timeMs ?? 0, keep.nowMs()]
   return { sinceMs: Math.min(...clocks) - keep.durationMs, untilMs: Math.max(...clocks) }

@@ -30,7 +30,7 @@ import { decodeTrailer, type Trailer, trailerBytes } from './trailer.ts'
 export type FileVisitor = (shard: ShardId, before: LogMark, file: EntryFile) => void
 
 export interface Inventory {
-  /** It is undefined if the catalog is missing or damaged. */
+  /** The catalog, or undefined if it is missing or damaged. */
   readonly catalog: Catalog | undefined
   /** The files of the newest readable backup and of interrupted runs. The next backup is likely to reuse them. */
   readonly recentFiles: readonly DataFile[]
@@ -110,7 +110,7 @@ function allIn(from: BackupFolder, ids: readonly string[]): Reusable {
   return { ids, files: namesIn(from, `${from.folder}/${dataName}`).filter(isSha256) }
 }
 
-/** A concurrent run may prune everything in a bucket that is older than the newest consistent backup. */
+/** Returns the newest consistent backup of a bucket and what came after it. A concurrent run may prune anything older. */
 function reusableIn(from: BackupFolder, { manifests, data }: BucketContents): Reusable {
   const position = manifests.objects.findLastIndex(({ name }) => {
     const backup = orDamage(() => readBackup(from, name))

@@ -47,11 +47,14 @@ export interface RemovedJournal {
 
 /** What pruning needs from the journal. journal/pruning.ts implements it, because it builds on this folder. */
 export interface JournalPruner {
-  /** Returns a function that says whether the period's first point can build on a backup, if there is such a point. */
+  /**
+   * Returns a function that says whether a backup can be the base of the period's first restore point. Returns undefined
+   * if the period has no point.
+   */
   baseTestOf(period: KeptPeriod): ((backup: BackupManifest) => boolean) | undefined
   /** Receives each consistent backup that remains, in the order of their ids. */
   addBase(backup: BackupManifest): void
-  /** Passes the files that those backups do not need to `remove`. */
+  /** Calls `remove` for each journal object that no restore point after those backups needs. */
   removeUnneeded(remove: (path: string) => void): RemovedJournal
 }
 
@@ -84,7 +87,7 @@ export function prune(target: PruneTarget, keep: Keep, journal: JournalPruner): 
     result.removedBytes += sizeBytes
   }
   const { objects, bytes } = journal.removeUnneeded(remove)
-  // A bucket deletes in the background.
+  // A bucket deletes in the background, and this sync waits for all of its deletions.
   if (listed !== undefined) disk.syncFolderSync(`${folder}/${dataName}`)
   return { ...result, removedJournalObjects: objects, removedBytes: result.removedBytes + bytes }
 }
@@ -97,7 +100,7 @@ interface Choice {
   readonly sparedSinceMs: number
 }
 
-/** It reads the kept manifests twice, so that only one manifest is in memory at a time. */
+/** Decides what to remove. It reads the kept manifests twice, so that only one manifest is in memory at a time. */
 function choose(
   target: PruneTarget,
   listed: BucketContents | undefined,
@@ -166,7 +169,10 @@ function forEachManifest(
   })
 }
 
-/** A backup in a bucket must not replace older ones if it lacks files, or if its run is about to withdraw it. */
+/**
+ * Returns true if the backup is consistent and can replace older ones. In a bucket, it cannot if it lacks files, or if
+ * its run is about to withdraw it.
+ */
 function isBase({ id, kind, shards }: BackupManifest, listed: BucketContents | undefined): boolean {
   if (kind !== 'consistent' || listed === undefined) return kind === 'consistent'
   const { manifests, data } = listed

@@ -4,9 +4,10 @@
 // 1. A run chooses its sequence number when it starts. A slow run therefore never displaces a later run's backup.
 // 2. A run reuses only the files of the backups from the newest consistent one on, and files that were stored after it.
 // 3. Pruning spares everything that rule 2 has allowed during the last two days, by the store's clock.
-// 4. A run that another one has overtaken by more than a day does not publish, because rule 3 no longer protects it.
-// 5. A run puts its sequence number into its data files. A file that pruning has condemned is therefore never uploaded
-//    again under the same name, where the delayed deletion would hit it.
+// 4. A run does not publish if a backup with the same or a higher sequence number was stored more than a day ago. Such a
+//    run is called overtaken, and rule 3 may no longer protect its files.
+// 5. A run puts its sequence number into its data files. A file that pruning has decided to delete is therefore never
+//    uploaded again under the same name, where a delayed deletion would remove it.
 import {
   type BucketAccess,
   bucketOf,
@@ -26,8 +27,12 @@ import {
 import type { DataFile } from './manifest.ts'
 
 const dayMs = 86_400_000
+/** The time of rule 3. */
 const sparedMs = 2 * dayMs
-/** Invariant: it is well below `sparedMs`, so that a manifest is visible before its files can be condemned. */
+/**
+ * The time of rule 4. Invariant: it is well below `sparedMs`, so that a manifest is visible before pruning may delete
+ * its files.
+ */
 const overtakenMs = dayMs
 
 /** The data files of a bucket at one moment. One listing answers for all of them. */
@@ -62,7 +67,7 @@ export interface BucketContents {
   readonly data: ListedData
 }
 
-/** Returns undefined for a directory. */
+/** Lists the manifests and the data files of a bucket. Returns undefined for a directory. */
 export function listBucket(from: BackupFolder): BucketContents | undefined {
   const bucket = bucketOf(from.disk)
   if (bucket === undefined) return undefined
@@ -72,7 +77,7 @@ export function listBucket(from: BackupFolder): BucketContents | undefined {
   return { manifests: { nowMs, objects: manifests }, data: new ListedData(from, bucket) }
 }
 
-/** Returns the manifest of another run that had overtaken the backup `id` by too much at `atMs`, if there is one. */
+/** Returns the manifest that forbids publishing the backup `id` at `atMs` by rule 4, if there is one. */
 export function overtakerOf(
   { objects }: ObjectListing,
   id: string,
@@ -97,7 +102,7 @@ export function sparedIn({ nowMs, objects }: ObjectListing, baseIds: ReadonlySet
     ({ name, storedAtMs }) => baseIds.has(name) && storedAtMs <= nowMs - sparedMs,
   )
   if (base === undefined) return { sequence: 0, sinceMs: Number.NEGATIVE_INFINITY }
-  // A run may have started between two backups with the same sequence number.
+  // Two backups can have the same sequence number. A run may have started after the earlier one, so its time counts.
   const sequence = sequenceOf(base.name)
   const sinceMs = objects
     .filter(({ name }) => sequenceOf(name) >= sequence)

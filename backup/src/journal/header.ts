@@ -27,7 +27,7 @@ export interface LogRange {
 
 /** A run of bytes in the body. It is a piece of a range's state, or whole entries. The state comes first. */
 export interface BodySection {
-  /** It is undefined for bytes that are not needed, such as a state whose copy was interrupted. */
+  /** The range that the bytes belong to. It is undefined for unused bytes, such as a state whose copy was interrupted. */
   readonly range: LogRange | undefined
   readonly sizeBytes: number
 }
@@ -52,12 +52,12 @@ export interface ObjectHeader {
   readonly previous?: string | undefined
   /** The metadata index of the backup with which the chain began. A backup that ends earlier cannot be its base. */
   readonly firstMetadataIndex: number
-  /** Invariant: a log has at most one range. */
+  /** The parts of the logs that the object holds. Invariant: a log has at most one range. */
   readonly ranges: readonly LogRange[]
   /** The sections, which fill the body in this order. */
   readonly sections: readonly BodySection[]
   readonly bodySha256: string
-  /** Invariant: it is present exactly if the name is that of a restore point. */
+  /** The cut that the object completes. Invariant: it is present exactly if the name is that of a restore point. */
   readonly cut?: PointCut | undefined
 }
 
@@ -81,7 +81,7 @@ const magic = 0x514a_4e4c
 const hashBytes = 32
 /** The size of what follows the compressed header: its length, the format version, the magic and the SHA-256. */
 const endBytes = 12 + hashBytes
-/** The size of the largest header after decompression. The largest possible cluster needs a small part of it. */
+/** The size of the largest header after decompression. Even the largest cluster stays far below it. */
 const jsonBytesMax = 128 * 1024 * 1024
 
 const nameSchema = s.satisfying(s.text, isObjectName, 'the name of a journal object')

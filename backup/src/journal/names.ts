@@ -79,17 +79,18 @@ export function lastPointName(
   return undefined
 }
 
-/** Returns the name of the first object after a time, if there is one. */
-export function firstNameAfter(from: BackupFolder, atMs: number): string | undefined {
+/** Yields the names of the objects after a time, oldest first. It lists one hour at a time. */
+export function* namesAfter(from: BackupFolder, atMs: number): Generator<string> {
   for (const hour of journalHours(from)) {
     if (timeOfName(`${hour}5959999Z-00000000`) <= atMs) continue
-    const found = namesOfHour(from, hour).find((name) => timeOfName(name) > atMs)
-    if (found !== undefined) return found
+    yield* namesOfHour(from, hour).filter((name) => timeOfName(name) > atMs)
   }
-  return undefined
 }
 
-/** A wrong clock adds an hour of its own to the journal, so these hours still include the present after two such errors. */
+/**
+ * The number of hours that are searched for the latest point. A clock that jumps ahead creates a directory for a future
+ * hour, so the newest three directories still include the current hour after two such jumps.
+ */
 const recentHours = 3
 
 /** Returns the last restore point of each command that has stored one in the newest hours, newest first. */

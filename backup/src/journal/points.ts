@@ -8,12 +8,10 @@ import { type BackupFolder, DamagedFileError, timeOfBackupId } from '../files/la
 import { type Backup, backupIds, chooseBackup, openBackup, readBackup } from '../files/reader.ts'
 import { type ObjectHeader, type PointCut, type PointLog, readHeader, tailBytes } from './header.ts'
 import {
-  firstNameAfter,
-  hourOf,
   isObjectName,
   lastPointName,
   lastPointsOfRuns,
-  namesOfHour,
+  namesAfter,
   objectPath,
   timeOfName,
 } from './names.ts'
@@ -40,7 +38,7 @@ export interface PointChoice {
   readonly atMs?: number | undefined
 }
 
-/** The number of suitable backups that are compared. The newest is the best, unless two commands wrote at once. */
+/** `baseOf` compares this many suitable backups, newest first. The newest is the best, unless two commands wrote at once. */
 const candidatesMax = 4
 
 /**
@@ -83,23 +81,33 @@ function lastStoredPoint(
 }
 
 /**
- * Throws if the first object after `atMs` shows that objects after the chosen point are missing, because one of those
- * may be the right point. `name` is the last point that the journal has at `atMs`, if it has one.
+ * Throws if an object after the chosen point is missing, and may have been the right point for `atMs`. It looks for the
+ * predecessor of each object, up to the first one after `atMs`. `name` is the journal's last point at `atMs`, if any.
  */
 function checkNoneMissing(chosen: RestorePoint, name: string | undefined, atMs: number): void {
   const from = chosen.base
   // The chosen backup can be dated before `name`, and the objects before that name may have been pruned.
   const chosenMs = Math.max(timeOfPoint(chosen), name === undefined ? 0 : timeOfName(name))
-  const next = chosenMs < atMs ? firstNameAfter(from, atMs) : undefined
-  const header = next === undefined ? undefined : orDamage(() => readHeader(from, next))
-  if (header === undefined || header instanceof DamagedFileError) return
-  const { previous } = header
-  if (previous === undefined || timeOfName(previous) <= chosenMs) return
-  // Pruning removes the start of the journal, but only as far as a backup has the same entries.
-  if (name === undefined && !isPartlyAfter(logsBefore(header), logsOfPoint(chosen))) return
-  if (namesOfHour(from, hourOf(previous)).includes(previous)) return
-  const problem = `is missing; the last restore point before it is ${new Date(chosenMs).toISOString()}, which --at can choose`
-  throw new DamagedFileError(objectPath(from, previous), problem)
+  if (chosenMs >= atMs) return
+  const present = new Set<string>()
+  const isLost = (previous: string, next: ObjectHeader): boolean => {
+    if (present.has(previous) || timeOfName(previous) <= chosenMs) return false
+    // Pruning removes the start of the journal, but only as far as a backup has the same entries.
+    return name !== undefined || isPartlyAfter(logsBefore(next), logsOfPoint(chosen))
+  }
+  for (const next of namesAfter(from, chosenMs)) {
+    const header = orDamage(() => readHeader(from, next))
+    if (
+      !(header instanceof DamagedFileError) &&
+      header.previous &&
+      isLost(header.previous, header)
+    ) {
+      const problem = `is missing; the last restore point before it is ${new Date(chosenMs).toISOString()}, which --at can choose`
+      throw new DamagedFileError(objectPath(from, header.previous), problem)
+    }
+    if (timeOfName(next) > atMs) return
+    present.add(next)
+  }
 }
 
 /** Returns where the logs ended before an object, as far as its header shows that. */
@@ -139,7 +147,7 @@ function isLaterCut(one: readonly PointLog[], other: readonly PointLog[]): boole
   return !isPartlyAfter(other.filter(isPartition), one) && isPartlyAfter(one, other)
 }
 
-/** Returns the time by which people know a point. `--at` with this time chooses it. */
+/** Returns the time that the commands print for a point. `--at` with this time chooses it. */
 export function timeOfPoint({ base, journal }: RestorePoint): number {
   return journal === undefined ? base.manifest.timeMs : timeOfName(journal.name)
 }
@@ -169,7 +177,7 @@ export function isPartlyAfter(one: readonly PointLog[], other: readonly PointLog
   })
 }
 
-/** Adds to the error about a journal object which point lies before that object, and does not need it. */
+/** Extends the error about a journal object with the time of the last restore point before that object. */
 export function withEarlierPoint(
   from: BackupFolder,
   name: string,
@@ -184,7 +192,10 @@ export function withEarlierPoint(
   return new DamagedFileError(error.path, problem, error.cause)
 }
 
-/** Times decide only between moments that the logs do not order, such as a partial backup and a point. */
+/**
+ * Returns true if the backup is a later moment than the point. The logs decide that. The times count only if neither is
+ * ahead, or if each is ahead in some log, as can happen with a partial backup.
+ */
 function isLater({ manifest }: Backup, point: JournalPoint): boolean {
   const isBackupAhead = isPartlyAfter(manifest.shards, point.logs)
   const isPointAhead = isPartlyAfter(point.logs, manifest.shards)
@@ -193,17 +204,17 @@ function isLater({ manifest }: Backup, point: JournalPoint): boolean {
   return manifest.timeMs >= timeOfName(point.name)
 }
 
-/** Returns the consistent backup with the latest time up to `atMs`. It throws if that one may be a damaged one. */
+/** Returns the consistent backup with the latest time up to `atMs`. Throws if a damaged manifest may be that backup's. */
 function lastBackupAt(from: BackupFolder, atMs: number): Backup | undefined {
   const ids = backupIds(from).filter((id) => timeOfBackupId(id) <= atMs)
   ids.sort((one, other) => timeOfBackupId(one) - timeOfBackupId(other))
   let best: Backup | undefined
   for (const id of ids.reverse()) {
-    // An id has whole seconds, so the backups of one second must all be read.
+    // The time in an id is rounded down to a second, so all backups of the same second must be compared.
     if (best !== undefined && timeOfBackupId(id) < timeOfBackupId(best.manifest.id)) break
     const backup = orDamage(() => readBackup(from, id))
     if (backup instanceof DamagedFileError) {
-      // The journal may lead past the damaged backup.
+      // The damaged backup is not needed if the journal has a later point, which can build on an earlier backup.
       const point = lastPointName(from, atMs)
       if (point !== undefined && timeOfName(point) >= timeOfBackupId(id) + 1000) continue
       throw backup

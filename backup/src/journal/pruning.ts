@@ -1,5 +1,6 @@
 // Deletes the journal objects that no remaining backup needs. Log positions decide that, because the times in names can
-// be wrong. Only the oldest objects go, so every chain keeps an unbroken end, to which a running command may be adding.
+// be wrong. Objects are deleted only from the start of the journal, so no chain gets a hole, and a running command can go
+// on extending its own.
 import { DiskError } from '@quorate/node/storage/disk/disk'
 import { metadataKey, shardKey } from '@quorate/node/storage/log/log-entry'
 import { bucketOf } from '../files/bucket-access.ts'
@@ -27,12 +28,12 @@ import {
 } from './names.ts'
 import { isPartlyAfter, readPoint } from './points.ts'
 
-/** A running command stores a point at least once in this time, or exits. */
+/** A command that has stored no point for this long is no longer running, so its unfinished object can be deleted. */
 const abandonedMs = 86_400_000
 
 interface ListedObject {
   readonly name: string
-  /** It is known only in a bucket. */
+  /** The size is known only in a bucket, whose listings include it. */
   readonly sizeBytes?: number
 }
 
@@ -41,6 +42,7 @@ export class JournalPruning implements JournalPruner {
   readonly #from: BackupFolder
   /** The remaining consistent backup with the earliest cut. */
   #oldest: BackupManifest | undefined
+  /** The time of the newest consistent backup. */
   #newestMs = 0
 
   constructor(from: BackupFolder) {
@@ -93,7 +95,7 @@ export class JournalPruning implements JournalPruner {
 }
 
 /**
- * Yields the objects before the first one that has anything beyond `backup`. The newest point always stays, because a
+ * Yields the objects before the first one with an entry that `backup` lacks. The newest point always stays, because a
  * running command continues from it. A damaged object is yielded once the backup includes a later point. An object of
  * another cluster is skipped. It can be left over in a prefix that was emptied while its journal was being written.
  */
@@ -132,7 +134,7 @@ function announcedObjects(from: BackupFolder, hour: string): readonly ListedObje
   return ours
 }
 
-/** Returns a function that says whether the backup has reached everything that an object holds. */
+/** Returns a function that says whether the backup includes all entries of an object, and its cut if it has one. */
 function inclusionTestOf({ shards }: BackupManifest): (header: ObjectHeader) => boolean {
   const ends = new Map(shards.map(({ shard, end }) => [shardKey(shard), end.index]))
   const topicIds = new Set(shards.map(({ shard }) => shard.topicId))
@@ -147,7 +149,7 @@ function inclusionTestOf({ shards }: BackupManifest): (header: ObjectHeader) => 
     )
 }
 
-/** A running command writes only to the hour of the newest point, or to a later one. */
+/** Deletes the empty directories before `newestHour`. A running command writes only to that hour or a later one. */
 function removeEmptyHours(from: BackupFolder, newestHour: string): void {
   for (const hour of journalHours(from).filter((each) => each < newestHour)) {
     if (namesIn(from, hourPath(from, hour)).length > 0) continue

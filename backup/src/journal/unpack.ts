@@ -1,6 +1,6 @@
 // Turns a restore point into a backup that the code for verifying and restoring can read. It follows the point's chain
-// of predecessors until every log joins the base backup, and then reads those objects from the oldest on. The new
-// entries go into data files in a local scratch directory, and the returned manifest exists only in memory.
+// of predecessors back to where each log continues the base backup, and then reads those objects, oldest first. The
+// new entries go into data files in a local scratch directory, and the returned manifest exists only in memory.
 import { createHash } from 'node:crypto'
 import type { DiskFile } from '@quorate/node/storage/disk/disk'
 import { metadataKey, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
@@ -30,11 +30,11 @@ export interface UnpackOptions {
   /** The logs that the result must have. By default it has all, and every object that they need is hashed whole. */
   readonly wanted?: ReadonlySet<ShardKey> | undefined
   /**
-   * The positions up to which the caller has some logs already. Such a log comes back with that position as its
-   * `start`, and without a state. It comes back whole if the journal does not lead from there to the point.
+   * The positions up to which the caller has some logs already. In the result, such a log has that position as its
+   * `start`, and no state. The result has the whole log if the journal does not reach back that far.
    */
   readonly known?: ReadonlyMap<ShardKey, LogMark> | undefined
-  /** Called after each object. While the chain is followed back, nothing is done yet and the total grows. */
+  /** Called after each object. While the chain is followed backwards, `doneBytes` is 0 and `totalBytes` grows. */
   progress?(doneBytes: number, totalBytes: number): void
 }
 
@@ -63,7 +63,7 @@ export function unpackPoint({ base, journal }: RestorePoint, options: UnpackOpti
     new Unpacking(base, journal, { ...options, known: marks }).run()
   let shards = orDamage(() => unpack(known))
   if (shards instanceof DamagedFileError) {
-    // The journal from before the base backup may have been pruned, and is not needed.
+    // The journal before the base backup may have been pruned. Logs that end there are taken from the backup instead.
     const ends = new Map(base.manifest.shards.map(({ shard, end }) => [shardKey(shard), end.index]))
     const later = [...(known ?? [])].filter(([key, { index }]) => index >= (ends.get(key) ?? 0))
     if (later.length === (known?.size ?? 0)) throw shards
@@ -90,7 +90,7 @@ class Unpacking {
   readonly #logs = new Map<ShardKey, UnpackedLog>()
   /** For each log, the oldest object that it needs. */
   readonly #firstNames = new Map<ShardKey, string>()
-  /** True if only the metadata is wanted, whose few sections are read by themselves. */
+  /** True if only the metadata is wanted. Only its sections are then read, and the bodies are not hashed. */
   readonly #isSparse: boolean
   #totalBytes = 0
 

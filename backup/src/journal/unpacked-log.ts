@@ -42,7 +42,7 @@ export class UnpackedLog {
     return this.#last.index >= this.#wanted.end.index
   }
 
-  /** Returns true if no earlier object is needed for this log. */
+  /** Returns true if the range continues or restarts this log, so that no earlier object is needed for it. */
   canBeginWith({ before, state }: LogRange): boolean {
     return state !== undefined || before.index <= this.#last.index
   }
@@ -59,7 +59,7 @@ export class UnpackedLog {
       return
     }
     this.#stateBytesLeft -= bytes.byteLength
-    // A backup may have entries that retention deleted before the journal could read them.
+    // The restart is not needed if the backup has the entries that retention deleted before the journal could read them.
     if (range.before.index <= this.#last.index) return
     this.#write(bytes)
     if (this.#stateBytesLeft > 0) return

@@ -1,4 +1,4 @@
-// Brings prepared logs to a restore point. A standby does this again and again for all partitions, and a format does it
+// Brings prepared logs to a restore point. A standby does this in each pass for all partitions, and a format does it
 // once for those of its node. A plain restore runs the same code, and merely starts with no logs.
 import type { TopicMetadata } from '@quorate/node/metadata/machine'
 import { type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
@@ -32,7 +32,10 @@ interface Goal extends WantedLog {
   readonly key: ShardKey
   /** The log in the base backup, unless its partition was created later. */
   readonly stored: BackupShard | undefined
-  /** The log starts here, or later if its entries say so. The journal restarts a log only where they do. */
+  /**
+   * The log's start in the base backup. At the point, the log starts later if its entries record that retention has
+   * deleted more. They also do so wherever the journal restarts the log.
+   */
   readonly startIndex: number
 }
 
@@ -41,7 +44,10 @@ const stepBytesMin = 256 * 1024 * 1024
 const stepBytesPerLog = 1024 * 1024
 /** A log can need one more attempt because its files are damaged, and another because it starts too late. */
 const attemptsMax = 3
-/** A log that ends at most this long before a backup continues from the journal, which has less to skip. */
+/**
+ * If a prepared log ends at most this long before the base backup, it continues from the journal. That reads less than
+ * the backup's files, which also hold entries that are prepared already.
+ */
 const recentMs = 10 * 60_000
 
 /**
@@ -102,7 +108,7 @@ class PointCopy {
     this.#progress = progress
   }
 
-  /** No log may end after the point. */
+  /** Copies what the logs lack, first from the base backup and then from the journal. No log may end after the point. */
   *run(goals: readonly Goal[]): Generator<void> {
     const base = this.#base
     const journal = this.#journal
@@ -127,7 +133,7 @@ class PointCopy {
         yield* this.#step(behindAt(goals, point.logs), point, sizeBytes)
       }
     } catch (error) {
-      // The step may be on another chain than the point. If it is not, the last step finds the same damage.
+      // The damage may be in another command's chain. If it is in the point's own, the last step finds it again.
       if (!(error instanceof DamagedFileError)) throw error
     }
     const left = goals.filter(({ log, startIndex, end }) => !log.isAt(startIndex, end))
@@ -155,7 +161,7 @@ class PointCopy {
     return last.index < (stored?.end.index ?? 0) && !isRecent
   }
 
-  /** Unpacking and replaying each count for half of the step's size. */
+  /** Brings logs to a point of the journal. In the progress, unpacking and replaying each count for half of `sizeBytes`. */
   *#step(goals: readonly Goal[], journal: JournalPoint, sizeBytes: number): Generator<void> {
     if (goals.length === 0) return
     const beforeBytes = this.#doneBytes
@@ -185,7 +191,7 @@ class PointCopy {
     const { log, topic, startIndex, end } = goal
     const options = { startIndex, stepBytes: this.#stepBytes, copied }
     const isFollowed = yield* log.follow(this.#base, { topic, shard }, options)
-    // A log that was ahead of the point may have lost segments to retention that the point still has.
+    // A log that was ahead of the point may have deleted old segments that the point still needs. It is copied again.
     if (isFollowed && isSameMark(shard.end, end) && !log.isAt(startIndex, end)) log.discard()
     yield
   }

@@ -1,9 +1,10 @@
-// Divides the way to a restore point into steps. Unpacking a day of journal at once would need space for all of it,
+// Divides the journal up to a restore point into steps. Unpacking a day of journal at once would need space for all of it,
 // including what retention has deleted since. Any earlier point can serve as a step, even one that another command has
 // stored, because all points hold the same committed entries.
 import { bucketOf } from '../files/bucket-access.ts'
 import { orDamage } from '../files/catalog.ts'
 import { type BackupFolder, DamagedFileError, reading } from '../files/layout.ts'
+import { sizeOfFile } from '../files/prune.ts'
 import type { Backup } from '../files/reader.ts'
 import {
   hourOf,
@@ -59,7 +60,7 @@ export function journalSteps(
   return [...steps, step].reverse()
 }
 
-/** Yields the objects up to `newest`, beginning with that one. */
+/** Yields `newest` and all earlier objects, newest first. */
 function* objectsDownFrom(from: BackupFolder, newest: string): Generator<JournalStep> {
   const bucket = bucketOf(from.disk)
   for (const hour of journalHours(from).reverse()) {
@@ -74,16 +75,8 @@ function* objectsDownFrom(from: BackupFolder, newest: string): Generator<Journal
   }
 }
 
-/** Returns 0 if the file is gone or unreadable. */
-function sizeOf({ disk }: BackupFolder, path: string): number {
-  const read = (): number => {
-    const file = disk.openSync(path, 'read')
-    try {
-      return file.sizeSync()
-    } finally {
-      file.close()
-    }
-  }
-  const sizeBytes = orDamage(() => reading(path, read))
+/** Returns the size of a file, or 0 if it is gone or unreadable. */
+function sizeOf(from: BackupFolder, path: string): number {
+  const sizeBytes = orDamage(() => reading(path, () => sizeOfFile(from, path)))
   return sizeBytes instanceof DamagedFileError ? 0 : sizeBytes
 }

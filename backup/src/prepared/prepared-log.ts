@@ -39,7 +39,7 @@ export interface OpenLog {
 }
 
 export interface FollowOptions {
-  /** The segments up to this index are deleted, even if no entry says so. */
+  /** The segments up to this index are deleted, even if no entry records that retention has deleted them. */
   readonly startIndex: number
   /** The progress is saved whenever about this many bytes have been copied. */
   readonly stepBytes: number
@@ -49,7 +49,7 @@ export interface FollowOptions {
 /** Allows every format in a checkpoint, because a restored cluster starts at the latest feature level. */
 const everyLevel = { has: (): boolean => true }
 
-/** Appends an entry that the machine has just applied. `roll` is from the result of that. */
+/** Appends an entry that the machine has just applied, and ends the segment if the machine's result says so. */
 export function store(log: OpenLog, entry: LogEntry, { roll }: { readonly roll: boolean }): void {
   log.files.append(entry)
   if (!roll) return
@@ -176,7 +176,7 @@ export class PreparedLog implements OwnedFolder {
       save()
       return true
     } catch (error) {
-      // The next attempt needs a little space to find out what it can delete.
+      // Free the unsaved files, because the next attempt needs a little space before it can delete anything.
       if (error instanceof DiskError && error.code === 'ENOSPC') {
         if (this.#extent === undefined) this.discard()
         else this.#sweep()
@@ -219,7 +219,7 @@ export class PreparedLog implements OwnedFolder {
     removeTreeSync(this.disk, this.folder)
   }
 
-  /** Returns undefined if `shard` lacks the state at its start, because it only continues a log. */
+  /** Creates the log at the start of `shard`. Returns undefined if `shard` lacks the state there. */
   #begin(source: BackupFolder, { topic, shard }: BackupPartition): OpenLog | undefined {
     if (shard.state === undefined && shard.start.index > 0) return undefined
     const machine = replayPartition(source, { topic, shard: { ...shard, files: [] } })

@@ -28,7 +28,7 @@ export function scratchOf({ disk, work }: Workplace): BackupFolder {
   return { disk, folder: `${work}/unpacked` }
 }
 
-/** Converts an error of the disk. Unpacking blames the backup directory for a full disk, but here it writes to the node's. */
+/** Converts an error of the disk. Unpacking blames a full disk on the backup directory, but here it is the node's. */
 export function workplaceError(error: unknown): unknown {
   if (error instanceof QuorateError && error.code === 'QUORATE_BACKUP_DISK_FULL')
     return new QuorateError('QUORATE_DISK_FULL', error.detail)
@@ -39,7 +39,7 @@ export class PreparedLogs {
   readonly #disk: Disk
   readonly #data: string
   readonly #progressFolder: string
-  /** The directory of each log. Its name depends on the owner that the log had last. */
+  /** The directory of each log. Its name has the replica id with which the log was last used. */
   readonly #folders = new Map<ShardKey, string>()
 
   /** Creates the directories that are missing. `work` must exist. */

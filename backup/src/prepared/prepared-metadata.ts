@@ -65,7 +65,7 @@ export function metadataAt(
   }
 }
 
-/** Stores the metadata of a point in the journal, unless it is stored already. */
+/** Saves the metadata of a point for the next pass, unless it is saved already or the point is a plain backup. */
 export function saveMetadata(
   point: RestorePoint,
   place: Workplace,

@@ -18,7 +18,7 @@ import { progressName, type Workplace } from './prepared-logs.ts'
 export interface StandbyClaim {
   /** The cluster of the backup. */
   readonly clusterId: string
-  /** The clusters from which it was restored. Its logs continue theirs. */
+  /** The clusters from which that cluster was restored. Its logs continue theirs. */
   readonly origins: readonly { readonly clusterId: string }[]
   readonly level: number
 }

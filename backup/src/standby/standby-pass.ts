@@ -17,7 +17,7 @@ export interface StandbyOptions extends CopyOptions {
   /** The data directory, which must be empty or absent. The prepared files lie beside it. */
   readonly folder: string
   readonly from: BackupFolder
-  /** If true, the pass also checks the headers of all prepared files. Otherwise it reads none of an idle partition. */
+  /** If true, the pass also checks the headers of all prepared files. Otherwise it reads no segment of an idle partition. */
   readonly checksFiles?: boolean
 }
 
@@ -31,7 +31,7 @@ export interface StandbyPoint {
   readonly partitions: number
 }
 
-/** The ids of the new cluster are not known before the takeover. */
+/** The owner that prepared files name, because the ids of the new cluster are not known before the takeover. */
 const nobody = {
   clusterId: '0'.repeat(16),
   incarnation: '0'.repeat(16),
@@ -63,7 +63,7 @@ function* pass(options: StandbyOptions): Generator<void, StandbyPoint> {
   const { id: backupId, clusterId, kind, plan } = point.base.manifest
   const place = standbyWorkplace(disk, folder)
   claimStandbyFolder(place, { clusterId, origins: plan.restore?.origins ?? [], level: latestLevel })
-  // An interrupted format leaves the secret of its cluster behind.
+  // Delete what an interrupted format has left besides the logs, because that includes its cluster's secret.
   keepOnlyReplicas(disk, place.data)
   const logs = new PreparedLogs(place)
   // This comes first, so that a deleted topic frees its space even if the disk is full.
