@@ -26,7 +26,9 @@ const partitions: readonly FaultName[] = ['isolate', 'isolate-peers', 'split', '
 function firstSeedWithPartition(kind: PlanKind): number {
   const firstSeed = firstSeeds[kind] ?? usualFirstSeed
   for (let seed = firstSeed; seed < firstSeed + seedsTried; seed += 1) {
-    const { steps } = planOfSeed(seed, kind)
+    const { steps, journal, backup } = planOfSeed(seed, kind)
+    // The sample must restore a point, and such a plan restores a salvaged backup instead.
+    if (journal && backup?.loss) continue
     if (steps.some(({ fault }) => partitions.includes(fault))) return seed
   }
   throw new Error(`None of ${seedsTried} plans of the kind ${kind} has a network partition.`)

@@ -165,6 +165,7 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
       ...['faults of requests', 'kills at an operation', 'pauses', 'outages', 'clock jumps'],
       ...['journals with two writers', 'damaged objects', 'damaged metadata entries'],
       ...['formats from a standby', 'formats behind a standby', 'power cuts of the standby'],
+      'salvages that used a point',
     ]),
   }),
   // Guarantee 80.

@@ -40,7 +40,7 @@ const replacing: readonly FaultName[] = [
   ...(['add-node', 'remove-node', 'replace-node', 'move-partition', 'rebalance'] as const),
 ]
 
-function canLoseMajority({ nodes, workload, steps, zones }: Plan): boolean {
+export function canLoseMajority({ nodes, workload, steps, zones }: Plan): boolean {
   const isHarmful = ({ fault }: Step): boolean => {
     const row: FaultRow = faultTable[fault]
     return replacing.includes(fault) || row.detail === 'file'

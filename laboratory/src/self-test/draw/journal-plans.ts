@@ -2,11 +2,11 @@
 // runs. A few are short scenes, which aim at moments that those plans seldom reach.
 import fc from 'fast-check'
 import type { Plan } from '../../simulator/plan/plan.ts'
-import { tameBackup } from '../../simulator/plan/plan-backup.ts'
+import { losses, tameBackup } from '../../simulator/plan/plan-backup.ts'
 import { type PlanJournal, tameJournal } from '../../simulator/plan/plan-journal.ts'
 import { mebibyte } from '../../simulator/plan/plan-large.ts'
 import { tameHeld } from '../../simulator/plan/plan-senders.ts'
-import { calm } from './backup-plans.ts'
+import { calm, canLoseMajority } from './backup-plans.ts'
 import type { PlanKind } from './plan-kinds.ts'
 import { stepDraft, stepOf } from './steps.ts'
 import { lighter } from './timer-plans.ts'
@@ -37,6 +37,10 @@ const restores = fc.record({
   restores: fc.constantFrom(1, 1, 1, 1, 2),
   nodes: fc.constantFrom(1, 1, 3, 5),
   ageMs: fc.constantFrom(0, 0, 3_600_000, 30 * 86_400_000),
+})
+const majorityLosses = fc.record({
+  loss: fc.constantFrom(losses.none, losses.none, losses.simultaneous, losses.sequential),
+  lagMs: fc.constantFrom(400, 1_500, 4_000),
 })
 
 const usualDurationMs = 15_000
@@ -73,8 +77,9 @@ export function withJournal(base: Plan): fc.Arbitrary<Plan> {
     isSlow: fc.constantFrom(false, false, true),
     hasJumps: fc.constantFrom(false, false, true),
     jumps: fc.array(stepDraft, { minLength: 1, maxLength: 3 }),
+    loss: majorityLosses,
   })
-  return fc.noBias(drawn).map(({ journal, restores, isSlow, hasJumps, jumps }): Plan => {
+  return fc.noBias(drawn).map(({ journal, restores, isSlow, hasJumps, jumps, loss }): Plan => {
     // The checkers of combined plans need right clocks.
     const own = (hasJumps && !plan.combined ? jumps : []).map((draft) =>
       stepOf(draft, ['jump-clock'], plan.workload.durationMs, jumpLengthsMs),
@@ -82,7 +87,10 @@ export function withJournal(base: Plan): fc.Arbitrary<Plan> {
     return {
       ...plan,
       steps: [...plan.steps, ...own],
-      backup: { ...tameBackup, ...restores, bytesPerSecond: isSlow ? lowRateOf(plan) : 0 },
+      backup: {
+        ...{ ...tameBackup, ...restores, bytesPerSecond: isSlow ? lowRateOf(plan) : 0 },
+        ...(journal.bucket === 1 && loss.loss !== losses.none && canLoseMajority(plan) && loss),
+      },
       journal: stretched(journal, plan),
     }
   })

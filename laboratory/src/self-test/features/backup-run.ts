@@ -56,8 +56,11 @@ class SimulatedBackups implements FeatureHooks {
   stop(): void {
     this.#isRepeating = false
     if (this.#plan.loss === losses.none || this.#cluster.violated) return
-    this.#cluster.trace('phase', { name: 'a majority is lost' })
-    this.#salvaged = new MajorityLoss(this.#cluster, this.#machine, this.#count).run()
+    const open = (): BackupMachine['directory'] => {
+      this.#machine.cutPower()
+      return this.#machine.directory
+    }
+    this.#salvaged = new MajorityLoss(this.#cluster, open, this.#count).run()
   }
 
   /**

@@ -1,10 +1,18 @@
 // Carries out the field `journal` of a fault plan. A continuous backup runs during the faults, must resume after
-// healing, and is then stopped. At the end, a random point of it is restored onto new clusters.
-import type { BackupFolder } from '@quorate/backup/files/reader'
+// healing, and is then stopped. At the end, a random point of it is restored onto new clusters. If a majority is lost,
+// the backup that is salvaged from the survivors and the journal is restored instead.
+import type { Backup, BackupFolder } from '@quorate/backup/files/reader'
 import { lastPointName, timeOfName } from '@quorate/backup/journal/names'
-import { choosePoint, type PointChoice, timeOfPoint } from '@quorate/backup/journal/points'
+import {
+  choosePoint,
+  type PointChoice,
+  readPoint,
+  timeOfPoint,
+} from '@quorate/backup/journal/points'
 import { unpackPoint } from '@quorate/backup/journal/unpack'
-import { verifyPoint } from '@quorate/backup/replay/verify'
+import { verifyBackup, verifyPoint } from '@quorate/backup/replay/verify'
+import type { SalvageOptions } from '@quorate/backup/salvage/salvage'
+import { shardKey } from '@quorate/node/storage/log/log-entry'
 import { BackupWitness } from '../../simulator/cluster/backup-witness.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import {
@@ -12,12 +20,14 @@ import {
   DirectoryTarget,
   type JournalTarget,
 } from '../../simulator/cluster/journal-target.ts'
+import { losses } from '../../simulator/plan/plan-backup.ts'
 import { checkDamage } from '../checkers/journal-damage.ts'
 import { JournalLedger } from '../checkers/journal-ledger.ts'
 import type { Feature, FeatureContext, FeatureCounters, FeatureHooks, Phase } from './feature.ts'
 import { type CommandContext, JournalCommand } from './journal-command.ts'
 import { JournalFaults } from './journal-faults.ts'
 import { JournalStandby } from './journal-standby.ts'
+import { MajorityLoss } from './majority-loss.ts'
 import {
   continuedTraffic,
   type RestoreSubject,
@@ -50,6 +60,7 @@ class SimulatedJournal implements FeatureHooks {
   readonly #commands: readonly JournalCommand[]
   readonly #faults: JournalFaults
   readonly #standby: JournalStandby | undefined
+  #salvaged: Backup | undefined
 
   readonly #count = (what: string, times = 1): void => {
     this.#tally[what] = (this.#tally[what] ?? 0) + times
@@ -105,6 +116,28 @@ class SimulatedJournal implements FeatureHooks {
     this.#faults.start()
   }
 
+  /**
+   * Loses a majority if the plan says so. The survivors are salvaged into a copy of the bucket, because the journal goes
+   * on when the lost nodes return.
+   */
+  stop(): void {
+    const cluster = this.#cluster
+    if (cluster.plan.backup!.loss === losses.none || cluster.violated) return
+    let stored: ReturnType<typeof readPoint>['logs'] = []
+    const open = (): Omit<SalvageOptions, 'data'> => {
+      const copy = this.#target.visible()
+      const latest = this.#ledger.keptPoints().at(-1)
+      if (latest !== undefined) stored = readPoint(copy, latest).logs
+      return { ...copy, lock: { isHeld: () => true }, scratch: scratchFolder() }
+    }
+    this.#salvaged = new MajorityLoss(cluster, open, this.#count).run()
+    for (const { shard, end } of this.#salvaged.manifest.shards) {
+      const key = shardKey(shard)
+      if (stored.some((log) => shardKey(log.shard) === key && log.end.index > end.index))
+        cluster.alarms.push(`the salvaged log ${key} ends before the latest point`)
+    }
+  }
+
   healed(): void {
     this.#faults.heal()
     if (this.#context.damages.beyond.length > 0) this.#end()
@@ -118,6 +151,7 @@ class SimulatedJournal implements FeatureHooks {
       this.#count('faults of requests', this.#target.bucket.counters.faults)
     }
     this.#audit(finalPointsMax)
+    if (this.#salvaged && !cluster.violated) return this.#restoreSalvaged(this.#salvaged)
     const points = this.#ledger.keptPoints()
     if (cluster.violated || points.length === 0) return [...cluster.violations]
     const scratch = scratchFolder()
@@ -190,6 +224,15 @@ class SimulatedJournal implements FeatureHooks {
     const violations = restoreInTurn(this.#cluster, { ...subject, count: this.#count })
     if (this.#cluster.plan.backup!.restores > 0) this.#count('restored points')
     return violations
+  }
+
+  /** A run restores only one backup, because its Kafka clients keep their positions when they move to the new cluster. */
+  #restoreSalvaged(backup: Backup): string[] {
+    const { id } = backup.manifest
+    const { problems } = verifyBackup(backup, id)
+    if (problems.length > 0) return problems.map(({ message }) => `backup ${id}: ${message}`)
+    const subject = { ...continuedTraffic(this.#context.earlier), backup, choice: { backupId: id } }
+    return restoreInTurn(this.#cluster, { ...subject, count: this.#count })
   }
 
   #draw(bound: number): number {

@@ -16,7 +16,9 @@ import { BackupWitness } from '../../simulator/cluster/backup-witness.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { dataFolder, type SimulatedNode } from '../../simulator/cluster/simulated-node.ts'
 import { losses } from '../../simulator/plan/plan-backup.ts'
-import type { BackupMachine } from './backup-machine.ts'
+
+/** Returns the backup directory into which the survivors are salvaged. It is called once, when all nodes are down. */
+type OpenDirectory = () => Omit<SalvageOptions, 'data'>
 
 /** The time after a power cut in which messages of the lost node may still arrive. */
 const inFlightMs = 1_000
@@ -28,18 +30,18 @@ const returnedMs = 1_500
 
 export class MajorityLoss {
   readonly #cluster: SimulatedCluster
-  readonly #machine: BackupMachine
+  readonly #open: OpenDirectory
   readonly #count: (what: string) => void
   readonly #lost: readonly SimulatedNode[]
   readonly #survivors: readonly SimulatedNode[]
 
-  constructor(cluster: SimulatedCluster, machine: BackupMachine, count: (what: string) => void) {
+  constructor(cluster: SimulatedCluster, open: OpenDirectory, count: (what: string) => void) {
     const { nodes, simulation } = cluster
     const first = simulation.random.integer('backup/lost', nodes.length)
     const turned = [...nodes.slice(first), ...nodes.slice(0, first)]
     const majority = Math.floor(nodes.length / 2) + 1
     this.#cluster = cluster
-    this.#machine = machine
+    this.#open = open
     this.#count = count
     this.#lost = turned.slice(0, majority)
     this.#survivors = turned.slice(majority)
@@ -49,14 +51,19 @@ export class MajorityLoss {
   run(): Backup {
     const { network, plan, alarms } = this.#cluster
     const { loss, lagMs } = plan.backup!
+    this.#cluster.trace('phase', { name: 'a majority is lost' })
     for (const { name } of this.#survivors) network.cut(name, this.#lost[0]!.name)
     this.#wait(lagMs)
     const isSequential = loss === losses.sequential && this.#loseMinority()
     for (const node of this.#lost) node.leave()
     this.#wait(aloneMs)
     for (const node of this.#survivors) node.leave()
-    this.#machine.cutPower()
-    const result = this.#survivors.map((node) => this.#salvage(node)).at(-1)!
+    const directory = this.#open()
+    const results = this.#survivors.map(({ disk }) =>
+      this.#salvage({ ...directory, data: { disk: disk.process(), folder: dataFolder } }),
+    )
+    const result = results.at(-1)!
+    if (results.some(({ journal }) => journal.point)) this.#count('salvages that used a point')
     alarms.push(...this.#checkKept(result, isSequential))
     this.#count(isSequential ? 'sequential losses' : 'simultaneous losses')
     for (const node of this.#lost) {
@@ -85,9 +92,7 @@ export class MajorityLoss {
   }
 
   /** Salvages a node as an operator would, who adds `--partial` if the command asks for it. */
-  #salvage({ disk }: SimulatedNode): SalvageResult {
-    const data = { disk: disk.process(), folder: dataFolder }
-    const options: SalvageOptions = { ...this.#machine.directory, data }
+  #salvage(options: SalvageOptions): SalvageResult {
     try {
       return salvageNode(options)
     } catch (error) {

@@ -268,8 +268,9 @@ function sectionsProblem(plan: Plan): string | undefined {
     return '"large" needs "kafka", which has the settings of its Kafka clients'
   if (backup && backup.loss !== losses.none && nodes === 1)
     return '"backup.loss" needs 3 or 5 nodes, so that one of them survives'
-  if (plan.journal && backup?.loss !== losses.none)
-    return '"journal" needs "backup", which has its restores, and cannot be used with "backup.loss"'
+  if (plan.journal && !backup) return '"journal" needs "backup", which has its restores'
+  if (plan.journal?.bucket === 0 && backup?.loss !== losses.none)
+    return '"journal" can be used with "backup.loss" only if it has a bucket'
   // The checks need a second node, and compare the records on its disk before and after the mistake.
   const deletes = settings.retentionBytes > 0 || settings.retentionMs !== undefined
   if (plan.mistake && (nodes === 1 || deletes))
