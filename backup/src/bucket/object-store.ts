@@ -4,6 +4,7 @@
 /** A local file that holds an object until it has been uploaded. It has no name, so it vanishes with the process. */
 export interface SpoolFile {
   readonly sizeBytes: number
+  /** Appends bytes. `position` must be the current size. */
   write(bytes: Uint8Array, position: number): void
   /** Deletes the file. No upload of it may be running. */
   close(): void

@@ -1,6 +1,5 @@
 // Makes single requests to one bucket with the AWS SDK, which supplies the standard settings and credentials. It uses
 // only the features that every S3 server has. Only the worker thread loads this file.
-import { createHash } from 'node:crypto'
 import { read } from 'node:fs'
 import { Readable } from 'node:stream'
 import { promisify } from 'node:util'
@@ -93,15 +92,13 @@ export class S3Bucket {
       await client.send(new DeleteObjectCommand(object), { abortSignal }).catch(unlessMissing)
       return undefined
     }
-    const md5 = createHash('md5')
-    for await (const block of blocksOf(request, deadline)) md5.update(block)
     const body = Readable.from(blocksOf(request, deadline), { objectMode: false })
     // The SDK does not watch the body, so a failed read would otherwise end the thread.
     const unreadable = new Promise<never>((_resolve, reject) => body.on('error', reject))
     const content = {
       Body: body,
       ContentLength: request.sizeBytes,
-      ContentMD5: md5.digest('base64'),
+      ContentMD5: request.md5,
     }
     const sent = client.send(new PutObjectCommand({ ...object, ...content }), { abortSignal })
     const { ETag } = await Promise.race([sent, unreadable])

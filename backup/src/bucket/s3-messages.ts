@@ -15,7 +15,13 @@ export interface S3WorkerData {
 /** The threads of a process share their file descriptors, so an upload names its spool file by one. */
 export type S3Request =
   | Exclude<StoreRequest, { readonly kind: 'put' }>
-  | { readonly kind: 'put'; readonly key: string; readonly fd: number; readonly sizeBytes: number }
+  | {
+      readonly kind: 'put'
+      readonly key: string
+      readonly fd: number
+      readonly sizeBytes: number
+      readonly md5: string
+    }
 
 export interface S3Order {
   readonly id: number

@@ -154,6 +154,6 @@ export class S3Store implements ObjectStore {
 
 function sendable(request: StoreRequest): S3Request {
   if (request.kind !== 'put') return request
-  const { fd, sizeBytes } = request.body as LocalSpoolFile
-  return { kind: 'put', key: request.key, fd, sizeBytes }
+  const { fd, sizeBytes, md5 } = request.body as LocalSpoolFile
+  return { kind: 'put', key: request.key, fd, sizeBytes, md5 }
 }

@@ -1,6 +1,6 @@
 // The local files that hold objects until they are uploaded. Each loses its name as soon as it has been created, so the
 // operating system frees its space when the process ends in any way.
-import { randomUUID } from 'node:crypto'
+import { createHash, type Hash, randomUUID } from 'node:crypto'
 import { closeSync, openSync, unlinkSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -10,6 +10,7 @@ import type { SpoolFile } from './object-store.ts'
 export class LocalSpoolFile implements SpoolFile {
   readonly fd: number
   sizeBytes = 0
+  readonly #md5: Hash = createHash('md5')
 
   constructor() {
     const path = join(tmpdir(), `quorate-upload-${randomUUID()}`)
@@ -17,12 +18,20 @@ export class LocalSpoolFile implements SpoolFile {
     spooling(() => unlinkSync(path))
   }
 
+  /** The value of the header Content-MD5. It is computed during the writes, so that an upload can start at once. */
+  get md5(): string {
+    return this.#md5.copy().digest('base64')
+  }
+
   write(bytes: Uint8Array, position: number): void {
+    if (position !== this.sizeBytes)
+      throw new Error('a file for an upload must be written in order')
     for (let done = 0; done < bytes.byteLength; )
       done += spooling(() =>
         writeSync(this.fd, bytes, done, bytes.byteLength - done, position + done),
       )
-    this.sizeBytes = Math.max(this.sizeBytes, position + bytes.byteLength)
+    this.#md5.update(bytes)
+    this.sizeBytes += bytes.byteLength
   }
 
   close(): void {
