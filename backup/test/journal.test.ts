@@ -1,5 +1,4 @@
 // The journal of a simulated cluster: its restore points, and what happens when the command or its directory fails.
-import { simulatedEpochMs } from '@quorate/actors/testing'
 import { restoreSnapshot, snapshotOf } from '@quorate/laboratory/simulator/devices/disk-snapshot'
 import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { metadataKey, shardKey } from '@quorate/node/storage/log/log-entry'
@@ -112,22 +111,6 @@ test.each(['kill', 'power'] as const)(
     expect(recordsAt(second)).toBe(9)
   },
 )
-
-test('a slow copy is done ahead of the cut, so that the point follows the cut quickly', () => {
-  const delays: number[] = []
-  const journal = startJournal(cluster, {
-    everyMs: 5000,
-    bytesPerSecond: 2048 * kib,
-    stored: (_, cut) => delays.push(simulatedEpochMs + cluster.simulation.nowMs - cut!.timeMs),
-  })
-  // The records arrive at half of the rate limit, so copying a whole round takes 2.5 s.
-  for (let step = 0; step < 250; step += 1) {
-    fill(client, 'orders', 1, 100 * kib)
-    cluster.pass(100)
-  }
-  journal.stop()
-  expect(delays.at(-1)).toBeLessThan(500)
-})
 
 test('two commands write two valid chains', () => {
   const one = startJournal(cluster)

@@ -30,8 +30,6 @@ export interface ContinuousOptions
     Omit<RoundOptions, 'stored'>,
     BackupScheduleOptions,
     BackupRunOptions {
-  /** The time from one cut to the next. */
-  readonly everyMs: number
   /** The time between two calls of `backup-done`. The default is a minute. */
   readonly reportEveryMs?: number | undefined
   /** True if full backups remove older ones. */
@@ -159,7 +157,7 @@ class ContinuousBackup implements RunningJournal {
         const isLast = this.#isFinishing
         this.#activeAtMs = this.#run.monotonicMs()
         dueMs = this.#activeAtMs + options.everyMs
-        const cut = yield* rounds.takePoint()
+        const cut = yield* rounds.takePoint(() => this.#isFinishing)
         this.#failingSinceMs = undefined
         options.upToDate?.(this.#pointMs)
         if (!this.#isFinishing) schedule.startIfDue(cut.timeMs)
@@ -237,9 +235,9 @@ class ContinuousBackup implements RunningJournal {
 
   *#waitForCut(rounds: Rounds, dueMs: number): Task {
     const isDue = (): boolean => this.#isFinishing || this.#run.monotonicMs() >= dueMs
-    if (rounds.leadMs > 0) {
-      yield* this.#sleepUntil(dueMs - rounds.leadMs)
-      yield* rounds.copyAhead(isDue)
+    while (rounds.nextPassMs < dueMs && !isDue()) {
+      yield* this.#sleepUntil(rounds.nextPassMs)
+      if (!isDue()) yield* rounds.copyAhead(isDue)
     }
     yield* this.#sleepUntil(dueMs)
   }

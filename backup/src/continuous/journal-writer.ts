@@ -1,6 +1,7 @@
 // Writes one chain of journal objects. The logs stream their new entries into an open object, which `store` completes
-// and makes durable. Only one object is stored at a time, so an object never exists without its predecessors. After any
-// failure, `rollBack` returns to the last stored object. The failed one may still appear, as a valid end of a branch.
+// and makes durable. The next object can be written meanwhile, but only one is stored at a time, so an object never
+// exists without its predecessors. After any failure, `rollBack` returns to the last stored object. The failed one may
+// still appear, as a valid end of a branch.
 import { createHash, type Hash } from 'node:crypto'
 import { encodeEntries } from '@quorate/node/replication/repair-codec'
 import { type Task, waitFor } from '@quorate/node/scheduling/task'
@@ -50,7 +51,7 @@ export interface JournalWriterOptions extends BackupFolder {
 }
 
 /** An object is not kept in memory, so it can be large enough that a busy cluster needs only one for each round. */
-const defaultObjectBytesMax = 256 * 1024 * 1024
+const defaultObjectBytesMax = 512 * 1024 * 1024
 const gatheredBytes = 256 * 1024
 
 /** A `LogRange` that is still growing. */
@@ -86,6 +87,8 @@ export class JournalWriter {
   /** The time in the last name that was used, even if that object could not be stored. */
   #timeMs: number
   #open: HashedFile | undefined
+  /** The completed object that `store` is working on, until it has got its final name. */
+  #completed: HashedFile | undefined
   #sections: { readonly range: OpenRange; readonly sizeBytes: number }[] = []
   #createdFiles = 0
   /** The name of the last directory in `journal/` that this writer has created and fsynced. There is one for each hour. */
@@ -100,8 +103,12 @@ export class JournalWriter {
     if (bucketOf(options.disk) === undefined) writing(() => this.#prepareDirectory())
   }
 
+  get objectBytesMax(): number {
+    return this.#options.objectBytesMax ?? defaultObjectBytesMax
+  }
+
   get isFull(): boolean {
-    return (this.#open?.sizeBytes ?? 0) >= (this.#options.objectBytesMax ?? defaultObjectBytesMax)
+    return (this.#open?.sizeBytes ?? 0) >= this.objectBytesMax
   }
 
   /** Returns the writer of one log. A log that the chain does not know yet begins at index 0. */
@@ -111,7 +118,8 @@ export class JournalWriter {
 
   /**
    * Stores what has been written, and returns the object's name and size. With a cut, whose logs must end where the
-   * writer's do, the object is a restore point. Nothing may be written meanwhile.
+   * writer's do, the object is a restore point. The object is complete before the task first waits, and
+   * later writes go into the next one.
    */
   *store(cut?: PointCut): Task<{ readonly name: string; readonly sizeBytes: number }> {
     const options = this.#options
@@ -130,16 +138,20 @@ export class JournalWriter {
       cut,
     })
     writing(() => open.write([header]))
+    this.#completed = open
+    this.#open = undefined
+    this.#sections = []
+    for (const log of this.#logs.values()) log.endRange()
+    if (cut !== undefined) this.#forgetDeletedLogs(cut)
+
     yield* changing((done) => open.file.sync(done))
     open.file.close()
     writing(() => this.#prepareHour(hourOf(name)))
     yield* changing((done) => disk.rename(open.file.path, objectPath(options, name), done))
-    this.#open = undefined
+    this.#completed = undefined
     yield* changing((done) => disk.syncFolder(hourPath(options, hourOf(name)), done))
     this.#previous = name
-    this.#sections = []
     for (const log of this.#logs.values()) log.markStored()
-    if (cut !== undefined) this.#forgetDeletedLogs(cut)
     return { name, sizeBytes: open.sizeBytes }
   }
 
@@ -149,14 +161,15 @@ export class JournalWriter {
     if (bucketOf(disk) !== undefined) yield* changing((done) => disk.syncFolder(folder, done))
   }
 
-  /** Forgets everything since the last stored object, and deletes its temporary file. */
+  /** Forgets everything since the last stored object, and deletes the temporary files. */
   rollBack(): void {
-    const open = this.#open
+    const files = [this.#completed, this.#open]
+    this.#completed = undefined
     this.#open = undefined
     this.#sections = []
     this.#readyHour = undefined
     for (const log of this.#logs.values()) log.rollBack()
-    open?.discard()
+    for (const file of files) file?.discard()
   }
 
   #add({ topicId, partition }: ShardId, end: LogMark): JournalLog {
@@ -223,11 +236,19 @@ function* changing(start: (done: Done) => void): Task {
   })
 }
 
+/** The end of a log in some object, and the index at which this command has last restarted it, or 0. */
+interface JournalLogEnd {
+  readonly last: LogMark
+  readonly restartIndex: number
+}
+
 /** One log of a chain. */
 export class JournalLog implements LogSink {
   readonly shard: ShardId
   readonly #write: WriteSection
-  #stored: { readonly last: LogMark; readonly restartIndex: number }
+  #stored: JournalLogEnd
+  /** Where the open object continues. It is ahead of `#stored` while the previous object is being stored. */
+  #completed: JournalLogEnd
   #range: OpenRange | undefined
   /** A restart whose state is still being copied. It replaces `#range` once it is complete. */
   #restart: { readonly range: OpenRange; readonly hash: Hash; sizeBytes: number } | undefined
@@ -235,6 +256,7 @@ export class JournalLog implements LogSink {
   constructor(shard: ShardId, end: LogMark, write: WriteSection) {
     this.shard = shard
     this.#stored = { last: end, restartIndex: 0 }
+    this.#completed = this.#stored
     this.#write = write
   }
 
@@ -244,12 +266,14 @@ export class JournalLog implements LogSink {
   }
 
   get last(): LogMark {
-    return this.#range?.last ?? this.#stored.last
+    return this.#range?.last ?? this.#completed.last
   }
 
   /** The index at which this command has last restarted the log, or 0. */
   get restartIndex(): number {
-    return this.#range?.state === undefined ? this.#stored.restartIndex : this.#range.before.index
+    return this.#range?.state === undefined
+      ? this.#completed.restartIndex
+      : this.#range.before.index
   }
 
   begin(start: LogMark): boolean {
@@ -286,12 +310,22 @@ export class JournalLog implements LogSink {
     this.#range = range
   }
 
+  /** Ends the log's part of the open object. Further entries go into the next one. */
+  endRange(): void {
+    this.#continueAt({ last: this.last, restartIndex: this.restartIndex })
+  }
+
+  /** Notes that the object with the last ended range is stored. */
   markStored(): void {
-    this.#stored = { last: this.last, restartIndex: this.restartIndex }
-    this.rollBack()
+    this.#stored = this.#completed
   }
 
   rollBack(): void {
+    this.#continueAt(this.#stored)
+  }
+
+  #continueAt(end: JournalLogEnd): void {
+    this.#completed = end
     this.#range = undefined
     this.#restart = undefined
   }

@@ -1,7 +1,10 @@
 // Takes one restore point after the other. A round takes a cut, copies the logs that have changed up to that cut, and
 // stores them. What a failed round has copied stays in the open object, for the next round to use.
+//
+// A busy cluster is also read between the cuts, in evenly spaced passes, and while an object is being uploaded. That
+// spreads the load on the nodes, and leaves little to copy between a cut and the upload of its point.
 import { latestLevel } from '@quorate/node/limits/level'
-import { all, sleep, type Task } from '@quorate/node/scheduling/task'
+import { all, sleep, type Task, waitFor } from '@quorate/node/scheduling/task'
 import { metadataKey, type ShardId, shardKey } from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
 import { newerFormat } from '../files/layout.ts'
@@ -15,6 +18,8 @@ import { Sources } from '../online/sources.ts'
 import type { ChainEnd, JournalWriter } from './journal-writer.ts'
 
 export interface RoundOptions {
+  /** The time from one cut to the next. */
+  readonly everyMs: number
   /** The rate at which each node is read. It may be Infinity. */
   readonly bytesPerSecond: number
   readonly pauseMs?: number | undefined
@@ -27,10 +32,18 @@ export interface RoundOptions {
 
 /** Followers learn with the next heartbeat what is committed. After this wait they can spare the leaders the reads. */
 const heartbeatMs = 100
-/** If the copy of a round takes longer than this, the next round copies most of its entries before its cut. */
-const quickCopyMs = 300
-/** A pass ahead of the cut that takes at most this long has left little to copy. */
-const quickPassMs = 150
+/**
+ * The size of a pass, as a share of a full object. The last pass of a round comes after its cut and delays the point, so
+ * it should have only 16 MiB. But a pass costs the nodes CPU time for each log, and so has at least 8 KiB for each log
+ * that it lists, and 128 KiB for each that it reads.
+ */
+const passShare = { wanted: 2 ** -5, perListedLog: 2 ** -16, perChangedLog: 2 ** -12 }
+/** A pass should be smaller if the rate limit would make it last longer than this. */
+const passMs = 250
+/** The shortest time from the start of one pass to the start of the next. */
+const passEveryMsMin = 200
+/** Progress is reported at this interval. */
+const progressMs = 300
 /** The logs are listed again after this time, to follow leaders and replicas that have moved. */
 const listingMs = 60_000
 /** The pause between two attempts to take a cut. */
@@ -45,9 +58,16 @@ export class Rounds {
   #stored: readonly PointLog[]
   /** The monotonic time after which the listing is too old to be used. */
   #listingEndsMs: number
-  /** The time that the current round has spent on copying. */
-  #copyMs = 0
-  #lastCopyMs = 0
+  /** The bytes that had been read when the last cut was copied. */
+  #readBytesAtCut = 0
+  /** The time between two passes. It is Infinity if the last round was small enough for a single pass. */
+  #passEveryMs = Number.POSITIVE_INFINITY
+  /** The monotonic time at which the last pass or cut began. */
+  #passAtMs = 0
+  /** True while a restore point is being stored. */
+  #isStoringPoint = false
+  /** Ends the wait of `#runPasses` for the next pass. */
+  #wake = (): void => {}
 
   constructor(
     options: RoundOptions,
@@ -63,39 +83,36 @@ export class Rounds {
     this.#listingEndsMs = run.monotonicMs() + listingMs
   }
 
-  /** How long before a cut `copyAhead` should begin. It is 0 if a round is quick without that. */
-  get leadMs(): number {
-    return this.#lastCopyMs > quickCopyMs ? this.#lastCopyMs : 0
+  /** The monotonic time for the next call of `copyAhead`, or Infinity if the next round needs none. */
+  get nextPassMs(): number {
+    return this.#passAtMs + this.#passEveryMs
   }
 
-  /**
-   * Copies what is committed already, until `mustEnd` returns true or little is left. Each pass copies what was committed
-   * during the one before it. A log that cannot be read is left for later.
-   */
+  /** Copies what is committed already, unless `mustEnd` returns true first. A log that cannot be read is left for later. */
   *copyAhead(mustEnd: () => boolean): Task {
-    for (let passMs = Number.POSITIVE_INFINITY; passMs > quickPassMs && !mustEnd(); ) {
-      yield* this.#listAgain()
-      const targets = [...this.#sources.listing.logs.values()]
-        .filter(({ shard }) => shardKey(shard) !== metadataKey)
-        .map((log) => ({ shard: log.shard, index: committedIn(log) }))
-      const sinceMs = this.#run.monotonicMs()
-      yield* this.#copy(targets, mustEnd)
-      passMs = this.#run.monotonicMs() - sinceMs
-    }
+    this.#passAtMs = this.#run.monotonicMs()
+    yield* this.#listAgain()
+    const targets = [...this.#sources.listing.logs.values()]
+      .filter(({ shard }) => shardKey(shard) !== metadataKey)
+      .map((log) => ({ shard: log.shard, index: committedIn(log) }))
+    yield* this.#copy(targets, mustEnd)
   }
 
   /**
-   * Takes a cut, and stores it as a restore point unless it equals the last one. Returns the cut once it is
-   * stored. Throws QUORATE_BACKUP_INCOMPLETE if the cut cannot be copied, or the error of the disk.
+   * Takes a cut, and stores it as a restore point unless it equals the last one. Returns the cut once it is stored. The
+   * passes of the next round begin during the upload, unless `isLast` returns true. Throws QUORATE_BACKUP_INCOMPLETE if
+   * the cut cannot be copied, or the error of the disk.
    */
-  *takePoint(): Task<BackupCut> {
+  *takePoint(isLast: () => boolean): Task<BackupCut> {
     const { pauseMs } = this.#options
     const retryMs = pauseMs === undefined ? cutRetryMs : undefined
+    this.#passAtMs = this.#run.monotonicMs()
     const cut = yield* takeCut(this.#run, { pauseMs, retryMs })
     if (cut.level > latestLevel)
       throw newerFormat('the cluster', `feature level ${cut.level}`, latestLevel)
-    if (this.#isStored(cut)) {
-      this.#lastCopyMs = 0
+    const changedLogs = this.#countChanged(cut)
+    if (changedLogs === 0 && cut.logs.length === this.#stored.length) {
+      this.#passEveryMs = Number.POSITIVE_INFINITY
       return cut
     }
     yield* sleep(heartbeatMs)
@@ -104,17 +121,65 @@ export class Rounds {
     if (!isListed || this.#run.monotonicMs() > this.#listingEndsMs) yield* this.#listAgain()
     yield* this.#copyToCut(cut)
     const point = this.#pointOf(cut)
-    yield* this.#store(point)
-    this.#stored = point.logs
-    this.#lastCopyMs = this.#copyMs
-    this.#copyMs = 0
+    this.#planPasses(changedLogs)
+    yield* this.#storePoint(point, isLast)
     return cut
   }
 
-  #isStored({ logs }: BackupCut): boolean {
-    if (logs.length !== this.#stored.length) return false
+  /** Returns the number of logs of a cut that are new or have grown since the newest stored point. */
+  #countChanged({ logs }: BackupCut): number {
     const ends = new Map(this.#stored.map(({ shard, end }) => [shardKey(shard), end.index]))
-    return logs.every(({ shard, index }) => ends.get(shardKey(shard)) === index)
+    return logs.filter(({ shard, index }) => ends.get(shardKey(shard)) !== index).length
+  }
+
+  /** Divides the next round into passes, on the assumption that it will be as large as this one. */
+  #planPasses(changedLogs: number): void {
+    const { everyMs, bytesPerSecond } = this.#options
+    const roundBytes = this.#sources.readBytes - this.#readBytesAtCut
+    this.#readBytesAtCut = this.#sources.readBytes
+    const { objectBytesMax } = this.#writer
+    const { wanted, perListedLog, perChangedLog } = passShare
+    const wantedBytes = Math.min(objectBytesMax * wanted, (bytesPerSecond * passMs) / 1000)
+    const listedLogs = this.#sources.listing.logs.size
+    const leastBytes = objectBytesMax * (listedLogs * perListedLog + changedLogs * perChangedLog)
+    const passes = Math.ceil(roundBytes / Math.max(wantedBytes, leastBytes))
+    this.#passEveryMs =
+      passes > 1 ? Math.max(passEveryMsMin, Math.ceil(everyMs / passes)) : Number.POSITIVE_INFINITY
+  }
+
+  /** Stores a point, and meanwhile runs the passes that become due. The writer rolls back only after both have ended. */
+  *#storePoint(point: PointCut, isLast: () => boolean): Task {
+    this.#isStoringPoint = true
+    const [ofStore, ofPasses] = yield* all([
+      failureOf(this.#storeThenWake(point)),
+      failureOf(this.#runPasses(isLast)),
+    ])
+    const failure = ofStore ?? ofPasses
+    if (failure === undefined) return
+    this.#writer.rollBack()
+    throw failure.error
+  }
+
+  *#storeThenWake(point: PointCut): Task {
+    try {
+      yield* this.#store(point)
+    } finally {
+      this.#isStoringPoint = false
+      this.#wake()
+    }
+  }
+
+  /** A full object ends the passes, because only one object is stored at a time. */
+  *#runPasses(isLast: () => boolean): Task {
+    const mustEnd = (): boolean => !this.#isStoringPoint || this.#writer.isFull || isLast()
+    while (!mustEnd() && this.nextPassMs < Number.POSITIVE_INFINITY) {
+      const delayMs = Math.max(0, Math.ceil(this.nextPassMs - this.#run.monotonicMs()))
+      yield* waitFor((resume) => {
+        this.#wake = resume
+        this.#run.after(delayMs, resume)
+      })
+      if (!mustEnd()) yield* this.copyAhead(mustEnd)
+    }
   }
 
   /** Copies the metadata last, so that it lies next to the header, where one short read finds both. */
@@ -146,7 +211,10 @@ export class Rounds {
     return { timeMs, level, plan, logs }
   }
 
-  /** Copies logs, and stores each object that fills up. Returns why one of them could not be copied, if that is so. */
+  /**
+   * Copies logs. An object that fills up is stored while the copy goes on into the next one. Returns why a log could
+   * not be copied, if that is so.
+   */
   *#copy(targets: readonly CopyTarget[], mustEnd = (): boolean => false): Task<string | undefined> {
     const writer = this.#writer
     const entriesLeft = (): number =>
@@ -159,41 +227,35 @@ export class Rounds {
       () => writer.isFull || mustEnd(),
       this.#progressOf(entriesLeft),
     )
-    const sinceMs = this.#run.monotonicMs()
-    for (;;) {
+    while (entriesLeft() > 0 && !mustEnd()) {
       const queue = targets
         .filter(({ shard, index }) => writer.log(shard).last.index < index)
         .values()
-      yield* all(Array.from({ length: copiesMax }, () => this.#copyFrom(queue, attempt)))
+      const copies = Array.from({ length: copiesMax }, () => this.#copyFrom(queue, attempt))
+      const tasks = writer.isFull ? [this.#store(), ...copies] : copies
+      yield* all(tasks.map((task) => attempt.run(task)))
       if (attempt.failure !== undefined) {
-        writer.rollBack()
+        if (!this.#isStoringPoint) writer.rollBack()
         throw attempt.failure.error
       }
       if (!writer.isFull) break
-      yield* this.#store()
     }
-    this.#copyMs += this.#run.monotonicMs() - sinceMs
     return entriesLeft() === 0 ? undefined : attempt.obstacle
   }
 
-  /** An exception is kept until all copies have ended, so that none of them writes after the writer has rolled back. */
   *#copyFrom(queue: Iterable<CopyTarget>, attempt: CopyAttempt): Task {
     for (const { shard, index } of queue) {
       if (attempt.mustPause()) return
       const log = this.#writer.log(shard)
       const { restartIndex } = log
-      try {
-        const outcome = yield* new LogCopy(shard, log, attempt, true).copyTo(index)
-        const name = this.#nameOf(shard)
-        if (outcome === 'overtaken') attempt.obstacle = `retention overtook the copy of ${name}`
-        else if (typeof outcome === 'object')
-          attempt.obstacle = `${name} could not be copied: ${outcome.obstacle}`
-      } catch (error) {
-        attempt.failure ??= { error }
-      }
+      const outcome = yield* new LogCopy(shard, log, attempt, true).copyTo(index)
+      const name = this.#nameOf(shard)
+      if (outcome === 'overtaken') attempt.obstacle = `retention overtook the copy of ${name}`
+      else if (typeof outcome === 'object')
+        attempt.obstacle = `${name} could not be copied: ${outcome.obstacle}`
       if (log.restartIndex !== restartIndex && shardKey(shard) !== metadataKey) {
         this.#options.warn(
-          `retention or compaction deleted entries of ${this.#nameOf(shard)} before they were copied, so no restore point has them; raise --rate, or give the topic a longer retention or compaction lag`,
+          `retention or compaction deleted entries of ${name} before they were copied, so no restore point has them; raise --rate, or give the topic a longer retention or compaction lag`,
         )
       }
     }
@@ -204,7 +266,7 @@ export class Rounds {
     const [totalEntries, beforeBytes] = [entriesLeft(), this.#sources.readBytes]
     let reportedMs = this.#run.monotonicMs()
     return () => {
-      if (this.#run.monotonicMs() - reportedMs < quickCopyMs) return
+      if (this.#run.monotonicMs() - reportedMs < progressMs) return
       reportedMs = this.#run.monotonicMs()
       const doneBytes = this.#sources.readBytes - beforeBytes
       const doneEntries = Math.max(1, totalEntries - entriesLeft())
@@ -213,13 +275,9 @@ export class Rounds {
   }
 
   *#store(cut?: PointCut): Task {
-    try {
-      const object = yield* this.#writer.store(cut)
-      this.#options.stored(object, cut)
-    } catch (error) {
-      this.#writer.rollBack()
-      throw error
-    }
+    const object = yield* this.#writer.store(cut)
+    if (cut !== undefined) this.#stored = cut.logs
+    this.#options.stored(object, cut)
   }
 
   *#listAgain(): Task {
@@ -236,6 +294,19 @@ export class Rounds {
   }
 }
 
+interface Failure {
+  readonly error: unknown
+}
+
+function* failureOf(task: Task): Task<Failure | undefined> {
+  try {
+    yield* task
+    return undefined
+  } catch (error) {
+    return { error }
+  }
+}
+
 /** What the concurrent copies of some logs share. */
 class CopyAttempt {
   readonly sources: Sources
@@ -243,12 +314,18 @@ class CopyAttempt {
   readonly #mustEnd: () => boolean
   /** Why the last log that could not be copied has failed. */
   obstacle: string | undefined
-  failure: { readonly error: unknown } | undefined
+  failure: Failure | undefined
 
   constructor(sources: Sources, mustEnd: () => boolean, progressed: () => void) {
     this.sources = sources
     this.progressed = progressed
     this.#mustEnd = mustEnd
+  }
+
+  /** Keeps the task's exception until the other tasks have ended, so that none writes after the writer has rolled back. */
+  *run(task: Task): Task {
+    const failure = yield* failureOf(task)
+    this.failure ??= failure
   }
 
   mustPause(): boolean {

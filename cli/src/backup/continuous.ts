@@ -3,6 +3,7 @@
 // and would otherwise delay the points.
 import type { ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
+import { setFlagsFromString } from 'node:v8'
 import {
   backUpContinuously,
   type ContinuousOptions,
@@ -27,6 +28,8 @@ export async function runContinuously(
   settings: Settings,
   options: ClientOptions,
 ): Promise<void> {
+  // The heap is small, and V8 counts the records' buffers with it. It would otherwise be collected for every 12 MB copied.
+  setFlagsFromString('--heap-growing-percent=200')
   const signal = interruption()
   const pointMs = await withBackupTarget(folder, (to) => {
     // The signal must not close the client once it is connected, because the last point needs it.

@@ -39,10 +39,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     name: 'unstored-point-reported',
     harm: 'a round counts as stored although only some of the logs are unchanged',
     patches: [
-      inBackup('continuous/rounds')(
-        'logs.every(({ shard, index }) => ends.get(',
-        'logs.some(({ shard, index }) => ends.get(',
-      ),
+      inBackup('continuous/rounds')('changedLogs === 0 &&', 'changedLogs < cut.logs.length &&'),
     ],
     says: /reports what is not stored/,
   },
