@@ -49,6 +49,13 @@ export class FaultAtlas {
    */
   readonly #emptied = new Map<string, string>()
 
+  readonly #gainsShards: boolean
+
+  /** `gainsShards` is true if topics are created all the time, on any nodes that still count as up. */
+  constructor({ gainsShards = false }: { readonly gainsShards?: boolean } = {}) {
+    this.#gainsShards = gainsShards
+  }
+
   /** Records what all disks hold now. Call it before asking the atlas anything. */
   look(images: Images): void {
     for (const [node, image] of images) {
@@ -87,6 +94,9 @@ export class FaultAtlas {
       if (verdict.kind === 'unnoticeable') return verdict
       if (verdict.kind === 'beyond') beyond ??= verdict
     }
+    const otherOut = [...this.#out].find((other) => other !== node)
+    if (this.#gainsShards && isOut(after) && otherOut !== undefined)
+      beyond ??= { kind: 'beyond', why: `a new topic may have voters on ${otherOut} and ${node}` }
     return beyond ?? { kind: 'within' }
   }
 

@@ -51,7 +51,7 @@ const walHeaderBytes = 4096
 const zeroBytes: readonly number[] = [512, 4096, 16_384, 65_536]
 
 export class Damages {
-  readonly atlas = new FaultAtlas()
+  readonly atlas: FaultAtlas
   readonly done: Damaged[] = []
   /** How many faults were skipped because their damage would have been too severe or undetectable. */
   refused = 0
@@ -65,6 +65,7 @@ export class Damages {
   readonly #remembered = new Map<string, Uint8Array>()
 
   constructor(cluster: SimulatedCluster, profile: 'within' | 'beyond') {
+    this.atlas = new FaultAtlas({ gainsShards: cluster.plan.workload.churnEveryMs > 0 })
     this.#cluster = cluster
     this.#profile = profile
     cluster.mayStop = (node) => this.mayStop(node)
