@@ -146,6 +146,15 @@ describe('requests', () => {
     expect(refused.store.requests).toBe(1)
   })
 
+  test('an upload that fails after a long time is still retried for a minute', () => {
+    const { bucket } = newBucket('long', { outage: 'unreachable' })
+    const to = bucket.process('prod')
+    put(to, 'large', new Uint8Array(1))
+    to.store.blockedMs = 300_000
+    expect(failureOf(() => to.disk.syncFolderSync(to.folder))).toMatch(/cannot write/)
+    expect(to.store.blockedMs).toBeGreaterThanOrEqual(360_000)
+  })
+
   test('a listing is sorted and complete, and has the times of the store', () => {
     const { bucket, store } = newBucket('list', { shufflesListings: true })
     const names = range(1, 1500).map(String).sort()

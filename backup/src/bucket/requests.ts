@@ -10,7 +10,7 @@ export interface BucketCall<Value> {
   isAbandoned: boolean
 }
 
-/** How long a request is retried. */
+/** How long a request is retried. For an upload, whose first attempt can take longer, it counts from the first failure. */
 const giveUpMs = 60_000
 /** A request gets this many attempts in any case, because one attempt of a large upload can outlast `giveUpMs`. */
 const attemptsMin = 3
@@ -45,16 +45,18 @@ export class BucketRequests {
       isAbandoned: false,
     }
     const sinceMs = this.store.monotonicMs()
+    let retriedSinceMs = sinceMs
     let attempts = 0
     const answered = (outcome: StoreOutcome): void => {
       attempts += 1
       if ('value' in outcome) call.outcome = outcome as { value: StoreReplies[Request['kind']] }
       else {
         const { reason, advice, isTransient } = outcome.failure
-        const waitedMs = this.store.monotonicMs() - sinceMs
-        const hasTime = attempts < attemptsMin || waitedMs < giveUpMs
+        const nowMs = this.store.monotonicMs()
+        if (attempts === 1 && request.kind === 'put') retriedSinceMs = nowMs
+        const hasTime = attempts < attemptsMin || nowMs - retriedSinceMs < giveUpMs
         if (isTransient && hasTime && !call.isAbandoned) {
-          this.#waiting?.(`${this.root}: ${reason}`, waitedMs)
+          this.#waiting?.(`${this.root}: ${reason}`, nowMs - sinceMs)
           this.store.send(
             request,
             Math.min(firstDelayMs * 2 ** (attempts - 1), delayMsMax),
