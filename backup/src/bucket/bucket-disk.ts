@@ -39,11 +39,15 @@ export interface BucketDiskOptions {
 }
 
 const pageKeysMax = 1000
+/** The spool holds eight large files that are being written, and eight that are being uploaded. */
+const spooledFilesMax = 16
 
 export class BucketDisk implements Disk {
   readonly bucket: BucketAccess = {
     listObjects: (folder) => this.#listObjects(folder),
     readAhead: (reads) => this.#readAhead(reads),
+    spaceForFile: () => this.#spaceForFile(),
+    whenCaughtUp: (done) => this.#changes.wait(() => this.#changes.isCaughtUp(), done),
   }
   readonly #options: BucketDiskOptions
   readonly #requests: BucketRequests
@@ -178,6 +182,13 @@ export class BucketDisk implements Disk {
     for (const spool of this.#temporary.values()) spool.close()
     this.#temporary.clear()
     this.#changes.close()
+  }
+
+  #spaceForFile(): number {
+    let bytes = this.#options.store.spareSpoolBytes() + this.#changes.pendingBytes
+    for (const { sizeBytes } of this.#temporary.values()) bytes += sizeBytes
+    this.#changes.allowPendingBytes(bytes)
+    return Math.floor(bytes / spooledFilesMax)
   }
 
   #upload(from: string, to: string): boolean {

@@ -23,13 +23,14 @@ interface Waiter {
 const runningMax = 8
 /** A writer waits while more changes or bytes than these are pending. They bound the spool's descriptors and space. */
 const pendingMax = 32
-const pendingBytesMax = 256 * 1024 * 1024
+const defaultPendingBytesMax = 256 * 1024 * 1024
 
 export class BucketChanges {
   readonly #requests: BucketRequests
   /** The pending changes, oldest first. */
   #changes: Change[] = []
   #waiters: Waiter[] = []
+  #pendingBytesMax = defaultPendingBytesMax
   /** The size of all uploads that have been confirmed. */
   uploadedBytes = 0
 
@@ -49,7 +50,17 @@ export class BucketChanges {
 
   hasRoom(): boolean {
     const { length } = this.#changes
-    return length <= 1 || (length < pendingMax && this.pendingBytes <= pendingBytesMax)
+    return length <= 1 || (length < pendingMax && this.pendingBytes <= this.#pendingBytesMax)
+  }
+
+  /** Lets the pending uploads take this much space, if it is more than the default. */
+  allowPendingBytes(bytes: number): void {
+    this.#pendingBytesMax = Math.max(defaultPendingBytesMax, bytes)
+  }
+
+  /** Returns true if all pending changes can run at the same time. */
+  isCaughtUp(): boolean {
+    return this.#changes.length <= runningMax
   }
 
   /** Returns true if a pending change has a key for which `matches` is true. */

@@ -77,6 +77,8 @@ export type StoreOutcome<Kind extends StoreRequest['kind'] = StoreRequest['kind'
 export interface ObjectStore {
   monotonicMs(): number
   createSpoolFile(): SpoolFile
+  /** Returns the further space that large spool files may take now. It is negative if they should give some back. */
+  spareSpoolBytes(): number
   /** Sends a request after `delayMs`. Every request has a deadline. `done` is called from the event loop or from `wait`. */
   send(request: StoreRequest, delayMs: number, done: (outcome: StoreOutcome) => void): void
   /** Blocks until a request has ended or about a second has passed, and calls `done` of those that have ended. */

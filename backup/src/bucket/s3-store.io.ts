@@ -12,7 +12,7 @@ import {
   type S3Request,
   type S3WorkerData,
 } from './s3-messages.ts'
-import { LocalSpoolFile } from './spool.io.ts'
+import { LocalSpoolFile, spareSpoolBytes } from './spool.io.ts'
 
 export interface S3StoreOptions {
   readonly bucket: string
@@ -57,6 +57,10 @@ export class S3Store implements ObjectStore {
 
   createSpoolFile(): SpoolFile {
     return new LocalSpoolFile()
+  }
+
+  spareSpoolBytes(): number {
+    return spareSpoolBytes()
   }
 
   send(request: StoreRequest, delayMs: number, done: (outcome: StoreOutcome) => void): void {

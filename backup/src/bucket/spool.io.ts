@@ -1,7 +1,7 @@
 // The local files that hold objects until they are uploaded. Each loses its name as soon as it has been created, so the
 // operating system frees its space when the process ends in any way.
 import { createHash, type Hash, randomUUID } from 'node:crypto'
-import { closeSync, openSync, unlinkSync, writeSync } from 'node:fs'
+import { closeSync, openSync, statfsSync, unlinkSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { BucketError } from '../files/bucket-access.ts'
@@ -36,6 +36,24 @@ export class LocalSpoolFile implements SpoolFile {
 
   close(): void {
     closeSync(this.fd)
+  }
+}
+
+/** The space that a backup with small files needs. */
+const neededBytes = 3 * 1024 ** 3
+/** This share of the file system stays free for other programs. Kubernetes evicts pods when less than 15% is left. */
+const reservedShare = 0.2
+/** The types of tmpfs and ramfs on Linux, whose files count as memory. */
+const memoryTypes: ReadonlySet<number> = new Set([0x0102_1994, 0x8584_58f6])
+
+/** Implements `ObjectStore.spareSpoolBytes`. There is no space for large files if the free space is unknown. */
+export function spareSpoolBytes(): number {
+  try {
+    const { type, bsize, blocks, bavail } = statfsSync(tmpdir())
+    if (memoryTypes.has(type)) return Number.NEGATIVE_INFINITY
+    return bsize * (bavail - reservedShare * blocks) - neededBytes
+  } catch {
+    return Number.NEGATIVE_INFINITY
   }
 }
 

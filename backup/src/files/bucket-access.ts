@@ -34,6 +34,13 @@ export interface BucketAccess {
    * announcement. The caller may skip reads and make others, which affects only the speed.
    */
   readAhead(reads: readonly PlannedRead[]): void
+  /**
+   * Returns the size of a large file for which there is temporary space now, if eight are written at a time. From then
+   * on, `renameSync` does not block a writer that calls `whenCaughtUp` between its writes.
+   */
+  spaceForFile(): number
+  /** Calls `done` from the event loop once no upload waits for its turn, or one has failed. */
+  whenCaughtUp(done: (error: BucketError | undefined) => void): void
 }
 
 /** A request to a bucket has failed. This says nothing about the files in the bucket. */

@@ -5,12 +5,23 @@ import { type BackupFolder, dataPath } from './layout.ts'
 import type { DataFile } from './manifest.ts'
 import { encodeTrailer, type Trailer } from './trailer.ts'
 
+/** A large file is synced whenever it has grown by this much, so that no single fsync blocks the process for long. */
+const unsyncedBytesMax = 64 * 1024 * 1024
+
 export class NewFile extends HashedFile {
   readonly #to: BackupFolder
+  #syncedBytes = 0
 
   constructor(to: BackupFolder, temporaryPath: string, gathered: Uint8Array) {
     super(to.disk, temporaryPath, gathered)
     this.#to = to
+  }
+
+  override write(pieces: Iterable<Uint8Array>): void {
+    super.write(pieces)
+    if (this.sizeBytes - this.#syncedBytes < unsyncedBytesMax) return
+    this.file.syncSync()
+    this.#syncedBytes = this.sizeBytes
   }
 
   /**

@@ -9,23 +9,39 @@ import type { BackupFolder } from './layout.ts'
 import { type BackupShard, type DataFile, type EntryFile, filesOf } from './manifest.ts'
 import type { NewFile } from './new-file.ts'
 import type { StoredFiles } from './stored-files.ts'
-import type { Trailer } from './trailer.ts'
+import { type Trailer, trailerBytes } from './trailer.ts'
 
 /** What a shard needs from the writer of its directory. */
 export interface ShardTarget extends BackupFolder {
-  /** An entry file ends with the entry that brings it to this size. */
+  /** A small entry file ends with the entry that brings it to this size. */
   readonly fileBytesMax: number
+  /** Returns the size up to which there is space for a large file now. */
+  spaceForFile(): number
   /** Runs a change of the directory. After one has failed, all later ones fail. */
   change<Result>(run: () => Result): Result
-  /** Creates a file. If too many are open, `flush` is called later to close this one. */
-  create(flush: () => void): NewFile
+  /** Creates a file. If too many are open, `flush` is called later to close this one, unless it is large. */
+  create(flush: () => void, isLarge: boolean): NewFile
   seal(file: NewFile, trailer: Omit<Trailer, 'clusterId'>): DataFile
   discard(file: NewFile): void
   /** Throws QUORATE_BACKUP_DAMAGED unless the file is stored and has the right size. */
   checkPresent(file: DataFile): void
 }
 
+/** Where the open file of entries will end. */
+interface FileEnd {
+  /** The file ends with the entry that brings it to this size. */
+  readonly sizeBytes: number
+  readonly spansSegments: boolean
+  /** The last index of the stored file that this one recreates, if it does. */
+  readonly index?: number
+}
+
+/** Entries that are copied from a file are written in runs of about this size. */
+const runBytes = 1024 * 1024
+
 export class ShardWriter {
+  /** If it is set, new files end at this size, and span segments. See file-sizes.ts. */
+  largeFileBytes: number | undefined
   readonly #shard: ShardId
   readonly #target: ShardTarget
   readonly #stored: StoredFiles
@@ -35,6 +51,7 @@ export class ShardWriter {
   #last: LogMark = logBeginMark
   /** The unfinished file. It holds the state until `endState` is called, and otherwise the entries after `#files`. */
   #open: NewFile | undefined
+  #end: FileEnd | undefined
 
   constructor(shard: ShardId, target: ShardTarget, stored: StoredFiles) {
     this.#shard = shard
@@ -89,6 +106,16 @@ export class ShardWriter {
     return this.#stored.marksAfter(this.#last)
   }
 
+  /** Returns the next index after `last` from which stored files may continue the log, or Infinity. */
+  nextStoredIndex(): number {
+    return this.#stored.nextEndAfter(this.#last.index)
+  }
+
+  /** Estimates the size of the stored entries after `index`. */
+  storedBytesAfter(index: number): number {
+    return this.#stored.bytesAfter(index)
+  }
+
   /** Reuses the stored files up to `mark`, which must be `last` or one of `storedMarks`. */
   skipTo(mark: LogMark): void {
     this.#expectState(false)
@@ -106,14 +133,19 @@ export class ShardWriter {
   }
 
   /**
-   * Appends entries. A file ends at each index in `segmentEnds`, because the log may later start there. If an entry is
-   * damaged or breaks the chain, it throws QUORATE_STORAGE_DAMAGED and appends nothing.
+   * Appends entries. A small file ends at each index in `segmentEnds`, because the log may later start there. If an
+   * entry is damaged or breaks the chain, it throws QUORATE_STORAGE_DAMAGED and appends nothing.
    */
   append(entries: readonly LogEntry[], segmentEnds: Iterable<number> = []): void {
     this.#expectState(false)
     checkContinuation(this.#shard, this.#last, entries)
     const ends = new Set(segmentEnds)
     this.#target.change(() => this.#write(entries, ends))
+  }
+
+  /** Completes the open file if it is a large one. Call it before turning to another log, to bound the temporary space. */
+  pause(): void {
+    if (this.#isLarge) this.#flush()
   }
 
   /** Removes the entries after `index`, which must lie between `start` and `last`. */
@@ -126,11 +158,18 @@ export class ShardWriter {
     this.#last = this.#sealedThrough
     if (divided === undefined || this.#last.index === index) return
     // Files are immutable, so the entries that remain of this one are copied into a new file.
-    const kept: LogEntry[] = []
+    let run: LogEntry[] = []
+    let bytes = 0
     for (const entry of readEntryFile(this.#target, this.#last, divided)) {
-      if (entry.index <= index) kept.push(entry)
+      if (entry.index > index) continue
+      run.push(entry)
+      bytes += entry.sizeBytes
+      if (bytes < runBytes && entry.index < index) continue
+      this.#target.change(() => this.#write(run, new Set()))
+      run = []
+      bytes = 0
     }
-    this.#target.change(() => this.#write(kept, new Set()))
+    this.pause()
   }
 
   /** Replaces the log with that of an earlier backup. Throws QUORATE_BACKUP_DAMAGED if one of its files is gone. */
@@ -161,6 +200,10 @@ export class ShardWriter {
     return this.#start.index > 0 && this.#state === undefined
   }
 
+  get #isLarge(): boolean {
+    return this.#end !== undefined && this.#end.sizeBytes > this.#target.fileBytesMax
+  }
+
   get #sealedThrough(): LogMark {
     return this.#files.at(-1)?.last ?? this.#start
   }
@@ -174,13 +217,15 @@ export class ShardWriter {
     let pieces: Uint8Array[] = []
     let fileBytes = this.#open?.sizeBytes ?? 0
     for (const entry of entries) {
+      this.#end ??= this.#chooseEnd()
       pieces.push(encodeEntryHeader(entry))
       for (const piece of entry.payload.pieces) pieces.push(piece)
       fileBytes += entry.sizeBytes
       this.#last = markAfter(this.#last, entry)
-      // Ending where an earlier file ended recreates that file if it was lost, which repairs the backups that list it.
-      const isEnd = segmentEnds.has(entry.index) || this.#stored.endsAt(this.#last)
-      if (!isEnd && fileBytes < this.#target.fileBytesMax) continue
+      const { sizeBytes, spansSegments, index } = this.#end
+      const joins = index === undefined ? this.#stored.endsAt(this.#last) : entry.index === index
+      const endsSegment = !spansSegments && segmentEnds.has(entry.index)
+      if (!joins && !endsSegment && fileBytes < sizeBytes) continue
       this.#openFile().write(pieces)
       this.#flush()
       pieces = []
@@ -189,8 +234,22 @@ export class ShardWriter {
     if (pieces.length > 0) this.#openFile().write(pieces)
   }
 
+  /**
+   * A file that begins where a stored one does also ends where that one does, and so recreates it. That repairs the
+   * backups that list a lost file, and a directory does not store the same entries twice.
+   */
+  #chooseEnd(): FileEnd {
+    const { fileBytesMax } = this.#target
+    const stored = this.#stored.shortestAfter(this.#last)
+    const wantedBytes = stored ? stored.sizeBytes - trailerBytes : this.largeFileBytes
+    if (wantedBytes === undefined) return { sizeBytes: fileBytesMax, spansSegments: false }
+    const spaceBytes = wantedBytes > fileBytesMax ? this.#target.spaceForFile() : 0
+    const sizeBytes = Math.max(fileBytesMax, Math.min(wantedBytes, spaceBytes))
+    return { sizeBytes, spansSegments: true, ...(stored && { index: stored.last.index }) }
+  }
+
   #openFile(): NewFile {
-    this.#open ??= this.#target.create(() => this.#flush())
+    this.#open ??= this.#target.create(() => this.#flush(), this.#isLarge)
     return this.#open
   }
 
@@ -212,6 +271,7 @@ export class ShardWriter {
     const [before, last] = [this.#sealedThrough, this.#last]
     const file = { ...this.#target.seal(open, { shard: this.#shard, before, last }), last }
     this.#open = undefined
+    this.#end = undefined
     this.#stored.add(before, file)
     return file
   }

@@ -12,6 +12,8 @@ export class StoredFiles {
   readonly #following = new Map<string, EntryFile[]>()
   /** The positions at which an entry file begins or ends, even if that file has been lost. */
   readonly #ends = new Map<number, LogMark>()
+  /** The entry files, each with the index before its first entry. */
+  readonly #spans: { readonly beforeIndex: number; readonly file: EntryFile }[] = []
   readonly #isUsable: (file: DataFile) => boolean
 
   /** `isUsable` says whether a file still exists and is intact. */
@@ -29,6 +31,7 @@ export class StoredFiles {
     const siblings = this.#following.get(key) ?? []
     if (siblings.some(({ sha256 }) => sha256 === file.sha256)) return
     this.#following.set(key, [...siblings, file])
+    this.#spans.push({ beforeIndex: before.index, file })
     this.#ends.set(before.index, before).set(file.last.index, file.last)
   }
 
@@ -47,6 +50,31 @@ export class StoredFiles {
   endsAt(mark: LogMark): boolean {
     const end = this.#ends.get(mark.index)
     return end !== undefined && isSameMark(end, mark)
+  }
+
+  /** Returns the lowest index after `index` at which a file begins or ends, or Infinity. */
+  nextEndAfter(index: number): number {
+    let next = Number.POSITIVE_INFINITY
+    for (const end of this.#ends.keys()) if (end > index && end < next) next = end
+    return next
+  }
+
+  /** Returns the shortest file that continues the log at `before`, even if that file has been lost. */
+  shortestAfter(before: LogMark): EntryFile | undefined {
+    return this.#following.get(keyOf(before))?.toSorted(byLastIndex)[0]
+  }
+
+  /** Estimates the size of the stored entries after `index`. An entry that is in several files counts once. */
+  bytesAfter(index: number): number {
+    let [countedIndex, bytes] = [index, 0]
+    this.#spans.sort((one, other) => byLastIndex(one.file, other.file))
+    for (const { beforeIndex, file } of this.#spans) {
+      const entries = file.last.index - Math.max(beforeIndex, countedIndex)
+      if (entries <= 0) continue
+      bytes += (file.sizeBytes * entries) / (file.last.index - beforeIndex)
+      countedIndex = file.last.index
+    }
+    return bytes
   }
 
   /** Returns the positions that files reach from `from` without a gap, highest first. */
@@ -85,6 +113,10 @@ export class StoredFiles {
 
 function keyOf({ index, chain }: LogMark): string {
   return `${index}/${chainText(chain)}`
+}
+
+function byLastIndex(one: EntryFile, other: EntryFile): number {
+  return one.last.index - other.last.index
 }
 
 function highestFirst(files: readonly EntryFile[]): LogMark[] {

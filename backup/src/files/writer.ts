@@ -9,7 +9,8 @@ import { type ShardId, type ShardKey, shardKey } from '@quorate/node/storage/log
 import { QuorateError } from '@quorate/protocol'
 import { BucketError, bucketOf } from './bucket-access.ts'
 import { type Catalog, encodeCatalog, orDamage, readCatalog } from './catalog.ts'
-import { checkContent, checkPresent } from './data-file.ts'
+import { checkContent, checkPresent, readBlocks } from './data-file.ts'
+import { defaultFileBytesMax } from './file-sizes.ts'
 import { type Inventory, takeInventory } from './inventory.ts'
 import {
   type BackupFolder,
@@ -48,7 +49,7 @@ export interface BackupWriterOptions extends BackupFolder {
     /** A name that no other run has. It keeps the temporary files of two runs apart if one takes the lock over. */
     readonly name?: string
   }
-  /** The size at which an entry file ends. An interrupted run loses at most this much of each log. */
+  /** The size at which a small entry file ends. See file-sizes.ts. */
   readonly fileBytesMax?: number
   /** Marks the directory as one with a journal as soon as the writer opens it. No later run removes the mark. */
   readonly hasJournal?: true
@@ -61,8 +62,7 @@ export interface FoundDamage {
   readonly isRepaired: boolean
 }
 
-export const defaultFileBytesMax = 32 * 1024 * 1024
-/** The number of unfinished files above which the oldest is completed, to bound the use of file descriptors. */
+/** The number of unfinished files above which the oldest small one is completed, to bound the use of file descriptors. */
 const openFilesMax = 64
 const catalogWritesMax = 3
 const gatheredBytes = 256 * 1024
@@ -81,11 +81,12 @@ export class BackupWriter implements BackupFolder {
   readonly #damagedSizes = new Set<number>()
   readonly #inventory: Inventory
   /** The unfinished files, oldest first, each with the function that completes it. */
-  readonly #open = new Map<NewFile, () => void>()
+  readonly #open = new Map<NewFile, { readonly flush: () => void; readonly isLarge: boolean }>()
   readonly #gathered = new Uint8Array(gatheredBytes)
   /** In a bucket, the sequence number of the next backup. A run in a directory chooses it when it publishes. */
   #sequence: number | undefined
   #createdFiles = 0
+  #hasLargeFiles = false
   #sealedBytes = 0
   /** The error of the first change that failed. The open files may be incomplete after it. */
   #failure: unknown
@@ -104,7 +105,8 @@ export class BackupWriter implements BackupFolder {
       folder,
       fileBytesMax,
       change: (run) => this.#change(run),
-      create: (flush) => this.#create(flush),
+      spaceForFile: () => bucketOf(disk)?.spaceForFile() ?? Number.POSITIVE_INFINITY,
+      create: (flush, isLarge) => this.#create(flush, isLarge),
       seal: (file, trailer) => this.#seal(file, { ...trailer, clusterId }),
       checkPresent: (file) => this.#checkPresent(file),
       discard: (file) => {
@@ -124,6 +126,11 @@ export class BackupWriter implements BackupFolder {
     return [...this.#open.keys()].reduce((sum, file) => sum + file.sizeBytes, this.#sealedBytes)
   }
 
+  /** True once this run has begun a large file, whose upload can take minutes. */
+  get hasLargeFiles(): boolean {
+    return this.#hasLargeFiles
+  }
+
   /** The damage that this run has come across. It has not read the files that only older backups list. */
   get damage(): FoundDamage[] {
     const manifests = this.#inventory.damagedManifests.map((error) => ({
@@ -134,14 +141,17 @@ export class BackupWriter implements BackupFolder {
   }
 
   /**
-   * Checks the files that the backup is likely to reuse, and yields its progress after each. Any other file is checked
-   * when it is first needed, which blocks the caller for as long as the log's files take to read.
+   * Checks the files that the backup is likely to reuse, and yields its progress after each block. Any other file is
+   * checked when it is first needed, which blocks the caller for as long as the log's files take to read.
    */
   *checkRecentFiles(): Generator<[doneBytes: number, totalBytes: number]> {
     const { recentFiles } = this.#inventory
     const totalBytes = recentFiles.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
     let doneBytes = 0
     for (const file of recentFiles) {
+      if (this.#inventory.listedData === undefined) {
+        for (const bytes of this.#checkInBlocks(file)) yield [doneBytes + bytes, totalBytes]
+      }
       this.#isUsable(file)
       doneBytes += file.sizeBytes
       yield [doneBytes, totalBytes]
@@ -204,7 +214,7 @@ export class BackupWriter implements BackupFolder {
    * throws nothing, because no backup needs these files, and the caller may be handling a more important error.
    */
   close(): void {
-    for (const [file, flush] of this.#open) {
+    for (const [file, { flush }] of this.#open) {
       try {
         if (this.#failure === undefined) flush()
       } catch {
@@ -316,14 +326,15 @@ export class BackupWriter implements BackupFolder {
     }
   }
 
-  #create(flush: () => void): NewFile {
-    for (const flushOlder of this.#open.values()) {
+  #create(flush: () => void, isLarge: boolean): NewFile {
+    for (const older of this.#open.values()) {
       if (this.#open.size < openFilesMax) break
-      flushOlder()
+      if (!older.isLarge) older.flush()
     }
     this.#checkLock()
     const file = new NewFile(this, this.#temporaryPath(), this.#gathered)
-    this.#open.set(file, flush)
+    this.#open.set(file, { flush, isLarge })
+    this.#hasLargeFiles ||= isLarge
     return file
   }
 
@@ -340,6 +351,27 @@ export class BackupWriter implements BackupFolder {
     return stored
   }
 
+  /** Works like `#isUsable` in a directory, and yields the number of bytes read so far. */
+  *#checkInBlocks(file: DataFile): Generator<number> {
+    let bytes = 0
+    try {
+      for (const block of readBlocks(this, file)) {
+        if (bytes > 0) yield bytes
+        bytes += block.byteLength
+      }
+      this.#usable.set(file.sha256, true)
+    } catch (error) {
+      if (!(error instanceof DamagedFileError)) throw error
+      this.#noteDamage(file, error)
+    }
+  }
+
+  #noteDamage(file: DataFile, error: DamagedFileError): void {
+    this.#damage.set(file.sha256, { error, isRepaired: false })
+    this.#damagedSizes.add(file.sizeBytes)
+    this.#usable.set(file.sha256, false)
+  }
+
   #isUsable(file: DataFile): boolean {
     const known = this.#usable.get(file.sha256)
     if (known !== undefined) return known
@@ -347,11 +379,8 @@ export class BackupWriter implements BackupFolder {
     const error = listedData
       ? listedData.damageOf(file)
       : (orDamage(() => checkContent(this, file)) ?? undefined)
-    if (error !== undefined) {
-      this.#damage.set(file.sha256, { error, isRepaired: false })
-      this.#damagedSizes.add(file.sizeBytes)
-    }
-    this.#usable.set(file.sha256, error === undefined)
+    if (error === undefined) this.#usable.set(file.sha256, true)
+    else this.#noteDamage(file, error)
     return error === undefined
   }
 

@@ -2,7 +2,7 @@
 // index in the cut. Retention never waits for it, so a cut may become unusable, and the backup then takes another.
 
 import { required } from '@quorate/node/observe/invariants'
-import { all, runTask, sleep, type Task } from '@quorate/node/scheduling/task'
+import { all, runTask, sleep, type Task, waitFor } from '@quorate/node/scheduling/task'
 import {
   metadataKey,
   metadataShard,
@@ -10,6 +10,8 @@ import {
   type ShardKey,
   shardKey,
 } from '@quorate/node/storage/log/log-entry'
+import { type BucketError, bucketOf } from '../files/bucket-access.ts'
+import { type FileSizeRule, largeFileBytes } from '../files/file-sizes.ts'
 import { type BackupShard, type DataFile, filesOf, shardName } from '../files/manifest.ts'
 import type { Keep, Pruned } from '../files/prune.ts'
 import type { Backup } from '../files/reader.ts'
@@ -34,6 +36,7 @@ import { Sources } from './sources.ts'
 
 export interface OnlineBackupOptions
   extends Omit<BackupWriterOptions, 'clusterId'>,
+    Pick<FileSizeRule, 'filesPerRun'>,
     CutOptions,
     JournalLogsOptions,
     BackupRunOptions {
@@ -188,12 +191,47 @@ class OnlineBackup {
   /** Copies what is committed already. A log that cannot be read now is left for after the cut. */
   *#copyBeforeCut(passes: number): Task {
     for (let pass = 1; ; pass += 1) {
+      yield* this.#chooseFileSizes()
       const sinceMs = this.#run.monotonicMs()
       const unread = yield* this.#copyCommitted([...this.#sources.listing.logs.values()])
       const isMuchLeft = unread.length > 0 || this.#run.monotonicMs() - sinceMs > quickPassMs
       if (!isMuchLeft || pass === passes) return
       yield* this.#listAgain()
     }
+  }
+
+  /** Gives large files to the logs that have much to copy. A log's size only grows, because later passes copy less. */
+  *#chooseFileSizes(): Task {
+    const totalBytes = this.#totalBytes
+    if (largeFileBytes(totalBytes, totalBytes, this.#options) === undefined) return
+    const queue = [...this.#sources.listing.logs.values()]
+      .map(({ shard }) => this.#copyOf(shard))
+      .values()
+    const newBytes = new Map<ReusingCopy, number>()
+    function* estimate(): Task {
+      for (const copy of queue) newBytes.set(copy, yield* copy.newBytes())
+    }
+    yield* all(Array.from({ length: copiesMax }, estimate))
+    const runBytes = [...newBytes.values()].reduce(
+      (sum, bytes) => sum + bytes,
+      this.#sources.readBytes,
+    )
+    for (const [{ writer }, logBytes] of newBytes) {
+      const bytes = largeFileBytes(runBytes, logBytes, this.#options) ?? 0
+      if (bytes > (writer.largeFileBytes ?? 0)) writer.largeFileBytes = bytes
+    }
+  }
+
+  /** The writer would block for as long as a large upload takes, and the requests and connections would time out. */
+  *#awaitUploads(): Task {
+    const bucket = bucketOf(this.#writer.disk)
+    if (bucket === undefined || !this.#writer.hasLargeFiles) return
+    const error = yield* waitFor<BucketError | undefined>((resume) =>
+      bucket.whenCaughtUp((failure) => {
+        if (!this.#run.hasEnded) resume(failure)
+      }),
+    )
+    if (error !== undefined) throw error
   }
 
   /**
@@ -331,7 +369,9 @@ class OnlineBackup {
 
   *#copyFrom(queue: Iterable<CopyTarget>, unread: Unread[]): Task {
     for (const { shard, index } of queue) {
-      const outcome = yield* this.#copyOf(shard).copyTo(index)
+      const copy = this.#copyOf(shard)
+      const outcome = yield* copy.copyTo(index)
+      copy.writer.pause()
       if (outcome === 'overtaken') throw this.#overtakenError(shard)
       if (typeof outcome === 'object') unread.push({ shard, index, ...outcome })
     }
@@ -351,6 +391,7 @@ class OnlineBackup {
       copy = new ReusingCopy(shard, this.#writer.shard(shard), {
         sources: this.#sources,
         progressed,
+        awaitUploads: () => this.#awaitUploads(),
       })
       this.#copies.set(shardKey(shard), copy)
     }

@@ -1,5 +1,5 @@
 // The results of the benchmark of a continuous backup, and their tables.
-import { defaultFileBytesMax } from '@quorate/backup/files/writer'
+import { defaultFileBytesMax } from '@quorate/backup/files/file-sizes'
 import type { ReportTable } from '../report.ts'
 import { median, medianInterval, rounded, thousands } from '../statistics.ts'
 import { everySeconds } from './running-backup.ts'

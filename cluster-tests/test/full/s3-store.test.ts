@@ -2,7 +2,7 @@
 // while it must answer.
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { readdirSync, writeFileSync } from 'node:fs'
+import { readdirSync, statfsSync, writeFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
@@ -202,6 +202,17 @@ test.for(['throw new Error("broken")', 'for (;;);'])(
     expect(outcome).toEqual(failure(/the thread that makes the requests has failed/, true))
   },
 )
+
+test('large files get the free space of a disk except for a reserve, and none of a tmpfs', async () => {
+  const TMPDIR = testFolder('spool')
+  const { store } = await connect({}, () => ({ TMPDIR }))
+  const { bsize, blocks, bavail, type } = statfsSync(TMPDIR)
+  const spareBytes = store.spareSpoolBytes()
+  expect(spareBytes).toBeLessThan(bsize * (bavail - blocks / 5))
+  expect(Number.isFinite(spareBytes)).toBe(type !== 0x0102_1994)
+  vi.stubEnv('TMPDIR', '/dev/shm')
+  expect(store.spareSpoolBytes()).toBe(Number.NEGATIVE_INFINITY)
+})
 
 test('a temporary directory that cannot be written is named', async () => {
   const TMPDIR = join(testFolder('spool'), 'absent')

@@ -79,7 +79,7 @@ function readPoint(log: ShardLog, index: number, done: Respond<Chunks>): void {
   }
 }
 
-/** Reads committed entries. A reply never crosses the end of a segment, because the files of a backup must not. */
+/** Reads committed entries. A reply never crosses the end of a segment, so that a backup can end a file there. */
 function readEntries(log: ShardLog, wanted: BackupReadRequest, done: Respond<Chunks>): void {
   const { index, lastIndex = log.commitIndex } = wanted
   const segmentEnd = log.segmentEndFrom(index)

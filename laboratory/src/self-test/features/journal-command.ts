@@ -250,7 +250,8 @@ export class JournalCommand {
     const options = {
       ...this.#options(child.access),
       ...{ request: core.requestNode, keep: this.#keep(), hasJournal: true as const },
-      ...(plan.objectBytesMax > 0 && { fileBytesMax: plan.objectBytesMax }),
+      // With few files per run, a busy log gets files that span its segments.
+      ...(plan.objectBytesMax > 0 && { fileBytesMax: plan.objectBytesMax, filesPerRun: 4 }),
       lock: { isHeld: () => plan.bucket === 1 || lock.holder === child, name: running.runId },
     }
     child.stop = backUpCluster(options, (outcome) => {

@@ -214,6 +214,8 @@ export class BucketConnection implements ObjectStore {
   isKilled = false
   /** The spool files that have not been closed. */
   readonly spool = new Set<SpoolFile>()
+  /** The space that the spool files may take together. A test may change it. */
+  spoolBytesMax: number = Number.POSITIVE_INFINITY
   readonly #bucket: SimulatedBucket
   readonly #owner: EventOwner | undefined
   readonly #running = new Set<RunningRequest>()
@@ -250,6 +252,10 @@ export class BucketConnection implements ObjectStore {
     const file = new MemorySpoolFile(() => this.spool.delete(file))
     this.spool.add(file)
     return file
+  }
+
+  spareSpoolBytes(): number {
+    return [...this.spool].reduce((left, { sizeBytes }) => left - sizeBytes, this.spoolBytesMax)
   }
 
   send(request: StoreRequest, delayMs: number, done: (outcome: StoreOutcome) => void): void {
