@@ -12,7 +12,7 @@ import type { PointLog } from '../journal/header.ts'
 import { type JournalPoint, type RestorePoint, readPoint } from '../journal/points.ts'
 import { removeScratch, unpackPoint } from '../journal/unpack.ts'
 import { journalSteps } from './journal-steps.ts'
-import { type PreparedLog, passesThrough } from './prepared-log.ts'
+import type { PreparedLog } from './prepared-log.ts'
 
 export interface WantedLog {
   readonly log: PreparedLog
@@ -147,12 +147,8 @@ class PointCopy {
    */
   #dropUnproven({ log, stored, end }: Goal): void {
     const provenIndex = log.committedIndexIn(this.#base.manifest.clusterId)
-    log.rewind(
-      (mark) =>
-        mark.index <= provenIndex ||
-        isSameMark(mark, end) ||
-        (stored !== undefined && passesThrough(this.#base, stored, mark)),
-    )
+    const isStored = stored ? log.positionTest(this.#base, stored) : () => false
+    log.rewind((mark) => mark.index <= provenIndex || isSameMark(mark, end) || isStored(mark))
   }
 
   #needsBase({ log: { last }, stored }: Goal): boolean {

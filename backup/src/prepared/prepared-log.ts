@@ -14,10 +14,11 @@ import type { LogEntry } from '@quorate/node/storage/log/log-entry'
 import type { LogMark } from '@quorate/node/storage/log/log-view'
 import type { IndexRun } from '@quorate/node/storage/log-files/segment-format'
 import { readEntryFile } from '../files/data-file.ts'
+import { defaultFileBytesMax } from '../files/file-sizes.ts'
 import { type BackupShard, isSameMark } from '../files/manifest.ts'
 import type { Backup, BackupFolder } from '../files/reader.ts'
 import {
-  applyEntries,
+  applyInSteps,
   type BackupPartition,
   firstRuleOf,
   replayPartition,
@@ -112,6 +113,32 @@ export class PreparedLog implements OwnedFolder {
       })
   }
 
+  /**
+   * Returns a test for `rewind`, which says whether the end of a prepared segment is a position of the backup's log.
+   * The chain hash then proves that all earlier entries agree. It reads a file once for all segments that end in it.
+   */
+  positionTest(source: BackupFolder, shard: BackupShard): (mark: LogMark) => boolean {
+    const ends = this.#extent?.segments.map(({ last }) => last.index)
+    const chains = new Map<number, LogMark['chain']>()
+    return (mark) => {
+      if (mark.index <= shard.start.index) return isSameMark(mark, shard.start)
+      const at = shard.files.findIndex(({ last }) => last.index >= mark.index)
+      const file = shard.files[at]
+      if (file === undefined) return false
+      if (file.last.index === mark.index) return isSameMark(file.last, mark)
+      if (!chains.has(mark.index)) {
+        const wanted = new Set(ends).add(mark.index)
+        const before = shard.files[at - 1]?.last ?? shard.start
+        for (const { index, chain } of readEntryFile(source, before, file)) {
+          if (wanted.has(index)) chains.set(index, chain)
+          if (index === mark.index) break
+        }
+      }
+      const chain = chains.get(mark.index)
+      return chain !== undefined && isSameMark({ ...mark, chain }, mark)
+    }
+  }
+
   /** Writes the owner's ids into all files. It drops the first damaged segment that it notices, and all later ones. */
   adopt(): void {
     const extent = this.#extent
@@ -131,8 +158,9 @@ export class PreparedLog implements OwnedFolder {
   }
 
   /**
-   * Copies the entries of a backup's log that are not prepared yet, and yields after each data file. If the prepared
-   * files turn out to be damaged, it only drops those and returns false, and the caller must try again.
+   * Copies the entries of a backup's log that are not prepared yet, and yields after each data file and within large
+   * ones. If the prepared files turn out to be damaged, it only drops those and returns false, and the caller must try
+   * again.
    */
   *follow(
     source: Backup,
@@ -140,7 +168,7 @@ export class PreparedLog implements OwnedFolder {
     options: FollowOptions,
   ): Generator<void, boolean> {
     const { shard } = partition
-    this.rewind((mark) => passesThrough(source, shard, mark))
+    this.rewind(this.positionTest(source, shard))
     const log =
       this.#extent === undefined
         ? this.#begin(source, partition)
@@ -155,7 +183,13 @@ export class PreparedLog implements OwnedFolder {
       const index = kind === 'consistent' ? log.files.last.index : formerIndex
       this.#saveOpen(log, options.startIndex, { clusterId, index })
     }
+    const entry = (each: LogEntry, result: ApplyResult): void => {
+      store(log, each, result)
+      options.copied(each.sizeBytes)
+    }
+    const turnBytes = Math.min(options.stepBytes, defaultFileBytesMax)
     try {
+      // The progress is saved only between files, because a file's SHA-256 is checked at its end.
       let unsavedBytes = 0
       for (const [at, file] of shard.files.entries()) {
         if (file.last.index <= log.files.last.index) continue
@@ -164,12 +198,7 @@ export class PreparedLog implements OwnedFolder {
           unsavedBytes = 0
         }
         const part = { ...shard, start: shard.files[at - 1]?.last ?? shard.start, files: [file] }
-        applyEntries<PartitionMachine, ApplyResult>(source, part, log.machine, {
-          entry: (entry, result) => {
-            store(log, entry, result)
-            options.copied(entry.sizeBytes)
-          },
-        })
+        yield* applyInSteps(source, part, log.machine, { entry }, turnBytes)
         unsavedBytes += file.sizeBytes
         yield
       }
@@ -284,16 +313,4 @@ export class PreparedLog implements OwnedFolder {
     }
     return reader.finish()
   }
-}
-
-/** Returns true if `mark` is a position of the backup's log. The chain hash then proves that all earlier entries agree. */
-export function passesThrough(source: BackupFolder, shard: BackupShard, mark: LogMark): boolean {
-  if (mark.index <= shard.start.index) return isSameMark(mark, shard.start)
-  const at = shard.files.findIndex(({ last }) => last.index >= mark.index)
-  const file = shard.files[at]
-  if (file === undefined) return false
-  if (file.last.index === mark.index) return isSameMark(file.last, mark)
-  for (const entry of readEntryFile(source, shard.files[at - 1]?.last ?? shard.start, file))
-    if (entry.index === mark.index) return isSameMark({ ...mark, chain: entry.chain }, mark)
-  return false
 }

@@ -158,10 +158,29 @@ export function applyEntries<Machine extends Replayable<Result>, Result>(
   machine: Machine,
   visitor: ReplayVisitor<Machine, Result>,
 ): Machine {
+  const steps = applyInSteps(source, shard, machine, visitor, Number.POSITIVE_INFINITY)
+  while (!steps.next().done);
+  return machine
+}
+
+/** Works like `applyEntries`, but yields whenever it has read about `stepBytes`. */
+export function* applyInSteps<Machine extends Replayable<Result>, Result>(
+  source: BackupFolder,
+  shard: BackupShard,
+  machine: Machine,
+  visitor: ReplayVisitor<Machine, Result>,
+  stepBytes: number,
+): Generator<void> {
   visitor.begun?.(machine)
   let before = shard.start
+  let readBytes = 0
   for (const file of shard.files) {
     for (const entry of readEntryFile(source, before, file)) {
+      if (readBytes >= stepBytes) {
+        readBytes = 0
+        yield
+      }
+      readBytes += entry.sizeBytes
       if (entry.index <= machine.applied.index) continue
       let result: Result
       try {
@@ -175,7 +194,6 @@ export function applyEntries<Machine extends Replayable<Result>, Result>(
     }
     before = file.last
   }
-  return machine
 }
 
 function lacks({ folder }: BackupFolder, name: string): QuorateError {
