@@ -210,7 +210,7 @@ describe('the Helm chart', needs('helm'), () => {
       terminationGracePeriodSeconds: 40,
       affinity,
       volumes: [
-        { emptyDir: { sizeLimit: '4Gi' } },
+        { name: 'tmp', emptyDir: {} },
         { secret: { secretName: 'login' } },
         ...extraVolumes,
       ],
@@ -240,7 +240,6 @@ describe('the Helm chart', needs('helm'), () => {
       url: 's3://acme/prod',
       every: null,
       keep: null,
-      tmpSize: null,
       resources: null,
     }
     const [before, after] = [null, journal].map((journal) =>

@@ -118,8 +118,6 @@ journal:
   extraArgs: []
   # The Secret with the credentials file `backup.json`. The default is that of the backup job.
   secretName: ""
-  # The space for files that wait for their upload. Kubernetes replaces a pod that uses more.
-  tmpSize: 4Gi
   # The memory is for two processes, because a second one takes the full backups.
   resources:
     requests:

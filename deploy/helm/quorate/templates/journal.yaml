@@ -56,9 +56,9 @@ spec:
             {{- end }}
             {{- include "quorate.entries" $journal.extraVolumeMounts | indent 12 }}
       volumes:
+        # The command fits its files to the free space of this volume, and could not see a `sizeLimit`.
         - name: tmp
-          emptyDir:
-            sizeLimit: {{ $journal.tmpSize | default "4Gi" | quote }}
+          emptyDir: {}
         {{- if $secretName }}
         - name: credentials
           secret:
