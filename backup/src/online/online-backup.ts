@@ -44,7 +44,7 @@ export interface OnlineBackupOptions
   readonly bytesPerSecond: number
   /** What remains in the directory afterwards. By default all backups remain. */
   readonly keep?: Keep | undefined
-  /** Called often, whenever the copy has got further. `totalBytes` is an estimate. */
+  /** Called often, whenever the copy has got further or waits for uploads. `totalBytes` is an estimate. */
   progress?(doneBytes: number, totalBytes: number): void
   /** Called now and then while the files of earlier backups are checked. */
   checking?(doneBytes: number, totalBytes: number): void
@@ -80,6 +80,7 @@ const passesMax = 3
 const cutsMax = 10
 /** The check of the stored files pauses after this long, so that the connections and Ctrl-C are served. */
 const checkTurnMs = 50
+const reportEveryMs = 1000
 
 /**
  * Starts a backup, and calls `done` once. That call is synchronous only if `options.request` throws. Returns a function
@@ -226,11 +227,20 @@ class OnlineBackup {
   *#awaitUploads(): Task {
     const bucket = bucketOf(this.#writer.disk)
     if (bucket === undefined || !this.#writer.hasLargeFiles) return
+    let isWaiting = true
+    // The wait counts as progress, because an upload that stalls misses its deadline.
+    const report = (): void => {
+      if (!isWaiting) return
+      this.#progressed([])
+      this.#run.after(reportEveryMs, report)
+    }
+    this.#run.after(reportEveryMs, report)
     const error = yield* waitFor<BucketError | undefined>((resume) =>
       bucket.whenCaughtUp((failure) => {
         if (!this.#run.hasEnded) resume(failure)
       }),
     )
+    isWaiting = false
     if (error !== undefined) throw error
   }
 

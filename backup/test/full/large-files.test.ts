@@ -110,21 +110,25 @@ test('a small run after a large one copies the rest of a divided file once, in f
   expect(Math.max(...readRecords.slice(1))).toBeLessThan(18)
 })
 
-test('slow uploads never block the copy, and its files fit into the temporary space', () => {
+test('slow uploads neither block the copy nor silence its progress, and its files fit into the temporary space', () => {
   begin('space', { partitions: 20 })
   write(20, 60)
-  bucket.faults = { stallShare: 1, stallMsMax: 5000, only: ({ kind }) => kind === 'put' }
+  bucket.faults = { stallShare: 1, stallMsMax: 19_000, only: ({ kind }) => kind === 'put' }
   const to = bucket.process('prod')
   to.store.spoolBytesMax = 16 * 32 * kib
   let spareBytesMin = Number.POSITIVE_INFINITY
   const blockedMs = new Set<number>()
+  const timesMs: number[] = []
   const progress = (): void => {
     spareBytesMin = Math.min(spareBytesMin, to.store.spareSpoolBytes())
     blockedMs.add(to.store.blockedMs)
+    timesMs.push(cluster.simulation.nowMs)
   }
   const { backup } = takeBackup(cluster, { ...to, fileBytesMax, filesPerRun: 4, progress })
   verified(backup, 'logs')
   expect(blockedMs.size).toBe(1)
+  const pausesMs = timesMs.slice(1).map((timeMs, at) => timeMs - timesMs[at]!)
+  expect(Math.max(...pausesMs)).toBeLessThan(1100)
   expect(Math.floor(largestOf(backup) / recordBytes)).toBe(8)
   // A file ends with the entry that fills it. The real store keeps space in reserve for that.
   expect(spareBytesMin).toBeGreaterThan(-16 * recordBytes)
