@@ -53,7 +53,7 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   // These seeds draw each of the seven scenes, and then add large records to other plans. Seed 21 has a deploy and a
   // restore, and seed 48 sends 16 MiB. Seed 7420035 has `LogAppendTime`, `fetch.min.bytes` and a changing size limit.
   'sim-consumers': { plansMin: 14, plansMax: 40, chosenSeeds: [21, 48, 7420035] },
-  // Seeds 1 to 3 draw the three scenes. Seed 51 restores a point that its standby has passed, seed 52 copies ahead of
+  // Seeds 1 to 4 draw the four scenes. Seed 51 restores a point that its standby has passed, seed 52 copies ahead of
   // its cuts, and seed 158 prunes a directory.
   'sim-journal': { plansMin: 8, plansMax: 30, chosenSeeds: [51, 52, 158] },
 }

@@ -138,6 +138,19 @@ const scenes: readonly Plan[] = [
       standbyEveryMs: 1_500,
     },
   },
+  // The files of the full backups span segments, and retention moves the log start into them.
+  {
+    ...busy,
+    settings: { ...busy.settings, segmentBytes: 16_384, retentionBytes: 524_288 },
+    workload: { ...busy.workload, durationMs: 16_000, partitions: 1, valueBytes: 4_000 },
+    journal: {
+      ...frequent,
+      backupEveryMs: 3_000,
+      bucket: 1,
+      storeFaultPerMille: 40,
+      standbyEveryMs: 1_500,
+    },
+  },
 ]
 
 /** The first seeds of each run of this many draw the scenes in turn. */
