@@ -9,6 +9,7 @@ import {
   ListObjectsV2Command,
   PutObjectCommand,
   S3Client,
+  type S3ClientConfig,
 } from '@aws-sdk/client-s3'
 import { countGarbage } from './collector.io.ts'
 import type { ObjectPage, ObjectPart, StoreOutcome } from './object-store.ts'
@@ -30,19 +31,30 @@ interface Deadline {
   readonly abortSignal: AbortSignal
   /** Call this whenever bytes have been transferred. */
   progressed(): void
+  /** Call this when the body of a large upload has been sent. It replaces the time for which nothing may happen. */
+  awaitReply(waitMs: number): void
+}
+
+/** The SDK sets the timeout of its sockets per client, and the reply to a large upload can take longer than others. */
+interface Clients {
+  readonly usual: S3Client
+  readonly forLargeUploads: S3Client
 }
 
 /** Servers without regions accept this one, and Amazon S3 answers with the right one. */
 const defaultRegion = 'us-east-1'
 /** A request that is slower than this on average fails, even if it never stalls. */
 const bytesPerSecondMin = 16 * 1024
+/** A server may copy or sync a larger upload before it answers, and gets `idleMs` for each such part of it. */
+const largeUploadBytes = 64 * 1024 * 1024
+const largeUploadSilenceMsMax = 3_600_000
 const blockBytes = 256 * 1024
 const readAt = promisify(read)
 
 export class S3Bucket {
   readonly #bucket: string
   readonly #idleMs: number
-  #client: S3Client | undefined
+  #clients: Clients | undefined
   #region = defaultRegion
   /** The origin of the endpoint, once the SDK has chosen it. */
   #server = 'the server'
@@ -60,13 +72,23 @@ export class S3Bucket {
       expired.reject(new KnownFailure(passing(`${this.#server} ${problem}`)))
     const sizeBytes =
       request.kind === 'put' ? request.sizeBytes : request.kind === 'get' ? request.range.length : 0
-    const idle = setTimeout(expire, this.#idleMs, `has not responded for ${this.#idleMs / 1000} s`)
+    const expireAfter = (waitMs: number): NodeJS.Timeout =>
+      setTimeout(expire, waitMs, `has not responded for ${waitMs / 1000} s`)
+    let idle = expireAfter(this.#idleMs)
+    let hasEnded = false
     const slow = setTimeout(
       expire,
       2 * this.#idleMs + (1000 * sizeBytes) / bytesPerSecondMin,
       'is too slow',
     )
-    const deadline = { abortSignal: controller.signal, progressed: () => void idle.refresh() }
+    const deadline: Deadline = {
+      abortSignal: controller.signal,
+      progressed: () => void idle.refresh(),
+      awaitReply(waitMs) {
+        clearTimeout(idle)
+        if (!hasEnded) idle = expireAfter(waitMs)
+      },
+    }
     try {
       // The race also covers the search for credentials, which ignores the signal.
       return { value: await Promise.race([this.#perform(request, deadline), expired.promise]) }
@@ -74,6 +96,7 @@ export class S3Bucket {
       controller.abort()
       return { failure: storeFailureOf(error as S3Error, this.#server, this.#region) }
     } finally {
+      hasEnded = true
       clearTimeout(idle)
       clearTimeout(slow)
     }
@@ -83,7 +106,7 @@ export class S3Bucket {
     request: S3Request,
     deadline: Deadline,
   ): Promise<ObjectPart | ObjectPage | undefined> {
-    const client = this.#client ?? (await this.#connect())
+    const { usual: client, forLargeUploads } = this.#clients ?? (await this.#connect())
     if (request.kind === 'get') return this.#get(client, request, deadline)
     if (request.kind === 'list') return this.#list(client, request, deadline)
     const object = { Bucket: this.#bucket, Key: request.key }
@@ -100,19 +123,22 @@ export class S3Bucket {
       ContentLength: request.sizeBytes,
       ContentMD5: request.md5,
     }
-    const sent = client.send(new PutObjectCommand({ ...object, ...content }), { abortSignal })
+    const parts = Math.ceil(request.sizeBytes / largeUploadBytes)
+    if (parts > 1) body.on('end', () => deadline.awaitReply(parts * this.#idleMs))
+    const command = new PutObjectCommand({ ...object, ...content })
+    const sent = (parts > 1 ? forLargeUploads : client).send(command, { abortSignal })
     const { ETag } = await Promise.race([sent, unreadable])
     if (ETag === undefined) throw notS3(this.#server)
     return undefined
   }
 
-  async #connect(): Promise<S3Client> {
+  async #connect(): Promise<Clients> {
     const standard = new S3Client({}).config
     this.#region = await standard.region().catch((error: Error) => {
       if (/missing/i.test(error.message)) return defaultRegion
       throw error
     })
-    this.#client ??= new S3Client({
+    const settings: S3ClientConfig = {
       region: this.#region,
       maxAttempts: 1,
       // Without a logger, the SDK prints a warning for each upload that fails.
@@ -120,16 +146,22 @@ export class S3Bucket {
       // Many servers refuse or mishandle the checksums that newer versions of the SDK add.
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
-      // This ends a stalled request for credentials, for which all later requests would wait.
-      requestHandler: { socketTimeout: 2 * this.#idleMs },
       endpointProvider: (parameters, context) => {
         const ForcePathStyle = needsPathStyle(parameters.Endpoint)
         const endpoint = standard.endpointProvider({ ...parameters, ForcePathStyle }, context)
         this.#server = endpoint.url.origin
         return endpoint
       },
-    })
-    return this.#client
+    }
+    // This timeout ends a stalled request for credentials, for which all later requests would wait.
+    const usual = new S3Client({ ...settings, requestHandler: { socketTimeout: 2 * this.#idleMs } })
+    const { credentials } = usual.config
+    const requestHandler = { socketTimeout: largeUploadSilenceMsMax }
+    this.#clients ??= {
+      usual,
+      forLargeUploads: new S3Client({ ...settings, credentials, requestHandler }),
+    }
+    return this.#clients
   }
 
   async #get(

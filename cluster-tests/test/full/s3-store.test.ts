@@ -123,6 +123,18 @@ test('a request that stalls or is cut short in a body fails as transient', async
   expect(await send(get, trickle)).toEqual(failure(/is too slow|has not responded/, true))
 })
 
+test('a server gets more time to answer a large upload, but not unlimited time', async () => {
+  const { send, upload } = await connect({ idleMs: 1000 })
+  const large = upload(new Uint8Array(200 * 1024 * 1024))
+  const late: Handler = async (request, response) => {
+    await once(request.resume(), 'end')
+    setTimeout(() => response.setHeader('etag', '"1"').end(), 2500)
+  }
+  expect(await send(large, late)).toEqual({ value: undefined })
+  const silent: Handler = (request) => request.resume()
+  expect(await send(large, silent)).toEqual(failure(/has not responded for 4 s/, true))
+})
+
 test('a retry sends the same bytes with their MD5 and no newer checksum, from a file without a name', async () => {
   const TMPDIR = testFolder('spool')
   const { store, mock } = await connect({}, () => ({ TMPDIR }))
