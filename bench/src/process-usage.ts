@@ -1,6 +1,6 @@
 // Measures the CPU time and the memory of processes and their children, and pauses them. It needs Linux.
+import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { constants, setPriority } from 'node:os'
 import type { LocalNode } from '@quorate/cluster-tests'
 
 /** The unit of the CPU times in /proc. */
@@ -50,14 +50,18 @@ export function peaksWithChildren(pids: readonly number[]): number[] {
   )
 }
 
-/**
- * Gives a process the lowest scheduling priority. It must have been spawned with `detached`, because Linux may share the
- * cores between sessions first, and the priority of its whole session is therefore lowered too.
- */
-export function lowerPriority(pid: number): void {
-  for (const thread of readdirSync(`/proc/${pid}/task`))
-    unlessEnded(() => setPriority(Number(thread), constants.priority.PRIORITY_LOW))
-  unlessEnded(() => writeFileSync(`/proc/${pid}/autogroup`, `${constants.priority.PRIORITY_LOW}`))
+/** Returns the numbers of the cores on which this process may run. */
+export function allowedCores(): number[] {
+  const list = /^Cpus_allowed_list:\s+(\S+)/m.exec(read('self/status'))?.[1] ?? ''
+  return list.split(',').flatMap((range) => {
+    const [first = 0, last = first] = range.split('-').map(Number)
+    return Array.from({ length: last - first + 1 }, (_, at) => first + at)
+  })
+}
+
+/** Confines a process to some cores. The threads and children that it starts later inherit that. */
+export function confineTo(cores: readonly number[], pid: number): void {
+  execFileSync('taskset', ['--all-tasks', '--pid', '--cpu-list', cores.join(','), `${pid}`])
 }
 
 /** What the kernel has counted for a process since its start. */

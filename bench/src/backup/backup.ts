@@ -1,5 +1,6 @@
 // The backup benchmark. Its part `load` measures what a backup costs producers, `continuous` measures a continuous backup
-// to a bucket, and `size` measures the rates and the memory of the commands.
+// to a bucket, `shared-cores` does so with the command on the nodes' cores, and
+// `size` measures the rates and the memory of the commands.
 import { chosen } from '../chosen.ts'
 import type { BenchmarkResult } from '../report.ts'
 import { backupAtSize } from './at-size.ts'
@@ -25,6 +26,11 @@ export async function backup(options: BackupOptions): Promise<BenchmarkResult> {
   const parts = {
     load: () => backupUnderLoad({ ...options, storedBytes }),
     continuous: () => continuousBackup(options),
+    'shared-cores': () =>
+      continuousBackup({ ...options, sharesCores: true }).then(({ tables, raw }) => ({
+        tables,
+        raw: { sharedCores: raw },
+      })),
     size: () => backupAtSize(bytes, options.dataFolder),
   }
   for (const part of chosen('part', Object.keys(parts) as (keyof typeof parts)[], options.parts))

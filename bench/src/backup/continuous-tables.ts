@@ -1,5 +1,5 @@
 // The results of the benchmark of a continuous backup, and their tables.
-import { defaultFileBytesMax } from '@quorate/backup/files/file-sizes'
+import { filesOfRun } from '@quorate/backup/files/file-sizes'
 import type { ReportTable } from '../report.ts'
 import { median, medianInterval, rounded, thousands } from '../statistics.ts'
 import { everySeconds } from './running-backup.ts'
@@ -7,7 +7,9 @@ import type { Turn } from './turn.ts'
 
 export interface LongTurn {
   readonly sends: Turn
-  /** The age of the newest stored restore point, sampled at a fixed interval. */
+  /** The ages during the first three intervals, in which the command adapts to the load. */
+  readonly firstAgesMs: readonly number[]
+  /** The later ages of the newest stored restore point, sampled at a fixed interval. */
   readonly agesMs: readonly number[]
   /** The time in the name of each journal object that was stored during the turn, in ascending order. */
   readonly objectTimesMs: readonly number[]
@@ -33,17 +35,15 @@ function ageP99({ agesMs }: LongTurn): string {
   return rounded((sorted[Math.ceil(0.99 * sorted.length) - 1] ?? Number.NaN) / 1000, 1)
 }
 
-function objectsPerDay({ objectTimesMs }: LongTurn): string {
+function objectsPerDay({ objectTimesMs }: LongTurn): number {
   const spanMs = (objectTimesMs.at(-1) ?? 0) - (objectTimesMs[0] ?? 0)
-  return spanMs > 0 ? thousands(((objectTimesMs.length - 1) * dayMs) / spanMs) : '–'
+  return ((objectTimesMs.length - 1) * dayMs) / spanMs
 }
 
-/** A daily backup stores each record once more. It needs at least this many files if all of them are full. */
-function filesPerDay({ sends }: LongTurn): string {
-  return thousands((sends.perSecond * 1024 * (dayMs / 1000)) / defaultFileBytesMax)
-}
-
-export function longTurnTable(turns: readonly LongTurn[]): ReportTable {
+export function longTurnTable(turns: readonly LongTurn[], partitions: number): ReportTable {
+  // A daily backup stores each record once more.
+  const filesPerDay = ({ sends }: LongTurn): number =>
+    filesOfRun(sends.perSecond * 1024 * (dayMs / 1000), partitions)
   const row = (name: string, goal: string, of: (turn: LongTurn) => string): string[] => [
     name,
     ...turns.map(of),
@@ -57,8 +57,14 @@ export function longTurnTable(turns: readonly LongTurn[]): ReportTable {
       row('Sends/s', '', ({ sends }) => thousands(sends.perSecond)),
       row('Failed sends', '0', ({ sends }) => `${sends.failed}`),
       row('Age of the newest point, p99 in s', '7', ageP99),
-      row('Journal objects per day', '20,000', objectsPerDay),
-      row('Files of full backups per day, calculated', '', filesPerDay),
+      row('Highest age when the load begins, in s', '', ({ firstAgesMs }) =>
+        rounded(Math.max(...firstAgesMs) / 1000, 1),
+      ),
+      row('Journal objects per day', '', (turn) => thousands(objectsPerDay(turn))),
+      row('Files of the daily backup, calculated', '', (turn) => thousands(filesPerDay(turn))),
+      row('Uploads per day', '20,000', (turn) =>
+        thousands(objectsPerDay(turn) + filesPerDay(turn)),
+      ),
       row('Files of a full backup of this turn', '', ({ fullBackup }) => `${fullBackup.files}`),
       row('Peak memory of the command, in MiB', '300', ({ peakBytes }) => mebibytes(peakBytes)),
       row('Peak memory of a full backup, in MiB', '300', (turn) =>
@@ -68,7 +74,7 @@ export function longTurnTable(turns: readonly LongTurn[]): ReportTable {
         rounded(turn.commandSeconds / turn.sends.seconds),
       ),
     ],
-    note: 'The command and the S3 server have the same priority as the nodes. The ages are those between full backups.',
+    note: 'The ages are those between full backups.',
   }
 }
 
@@ -110,6 +116,6 @@ export function senderTable(pairs: readonly SenderPair[]): ReportTable {
     title: 'Sends without and with a continuous backup',
     columns: ['measure', 'without', 'with', 'ratio', '95% interval'],
     rows,
-    note: 'The goals are a p50 ratio of at most 1.05 at half of the highest rate, and a ratio of at least 0.80 for the highest rate. The command and the S3 server have the lowest priority at half of the rate, and the normal one at the highest rate. If the newest point is older than 5 s after a turn, the backup had not finished its round, and the ratios understate its cost. The interval needs at least six rounds.',
+    note: 'The goals are a p50 ratio of at most 1.05 at half of the highest rate, and a ratio of at least 0.80 for the highest rate. If the newest point is much older than 7 s after a turn, the backup had fallen behind, and the ratios understate its cost. The interval needs at least six rounds.',
   }
 }

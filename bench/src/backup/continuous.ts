@@ -2,13 +2,13 @@
 // the uploads and the memory. Short turns with and without the backup then alternate, to show what it costs senders.
 //
 // The command and the S3 server belong on other machines. Their files are therefore kept in memory, away from the nodes'
-// disk, and they have the lowest scheduling priority while latencies are compared. At the highest rate they keep the
-// normal priority, because they would otherwise get no CPU and copy nothing.
+// disk, and they run on cores that the nodes and the producer do not use. A low priority would not be enough, because any
+// work on the nodes' cores delays sends. With `sharesCores`, all processes use all cores.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { timeOfName } from '@quorate/backup/journal/names'
 import { areS3ServersInstalled, PlannedCluster, startS3Server } from '@quorate/cluster-tests'
-import { cpuSeconds, lowerPriority, peaksWithChildren } from '../process-usage.ts'
+import { allowedCores, confineTo, cpuSeconds, peaksWithChildren } from '../process-usage.ts'
 import type { BenchmarkResult } from '../report.ts'
 import { thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
@@ -26,21 +26,31 @@ export interface ContinuousBenchOptions {
   /** The number of pairs of turns at half of the highest rate. There are a third as many at the highest rate. */
   readonly rounds: number
   readonly warmUpSeconds: number
-  /** The default is 45 seconds. */
+  readonly sharesCores?: boolean
+  /** The default is 90 seconds. */
   readonly longTurnSeconds?: number | undefined
 }
 
 const partitions = 100
 const unpaced = Number.POSITIVE_INFINITY
-/** A short turn measures one interval. It begins just before the first cut that finds a whole interval's records. */
-const turnMs = everySeconds * 1000
-const leadInMs = turnMs - 200
+/** A short turn measures two intervals. */
+const turnMs = 2 * everySeconds * 1000
+/** The command plans each round from the one before it, so it needs up to two rounds to adapt to a new load. */
+const leadInMs = 2 * everySeconds * 1000
+/** The point of the second round stays the newest for one more interval. */
+const firstAgesEndMs = leadInMs + everySeconds * 1000
 /** The bucket is listed at this interval, so an age is overstated by at most this much. */
 const listEveryMs = 200
 
 export async function continuousBackup(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
   if (!areS3ServersInstalled())
     throw new Error('The part `continuous` needs an S3 server. Run `.ci/install stores`.')
+  const cores = allowedCores()
+  if (cores.length < 2) throw new Error('The part `continuous` needs at least two cores.')
+  const count = Math.ceil(cores.length / 4)
+  const [clusterCores, backupCores] = options.sharesCores
+    ? [cores, cores]
+    : [cores.slice(0, -count), cores.slice(-count)]
   await using stack = new AsyncDisposableStack()
   const temporaryFolder = mkdtempSync('/dev/shm/quorate-bench-')
   const remove = (): void =>
@@ -48,22 +58,27 @@ export async function continuousBackup(options: ContinuousBenchOptions): Promise
   // These files take gigabytes of memory, so they must also go when the run is interrupted.
   process.once('exit', remove)
   stack.defer(remove)
-  const store = stack.use(
-    await startS3Server('seaweedfs', mkdtempSync(`${temporaryFolder}/store-`)),
-  )
+  const store = stack.use(await startS3Server('rclone', mkdtempSync(`${temporaryFolder}/store-`)))
+  confineTo(backupCores, store.pid)
+  confineTo(clusterCores, process.pid)
+  stack.defer(() => confineTo(cores, process.pid))
   const cluster = await PlannedCluster.start()
   stack.defer(() => cluster.stop())
   const target = { cluster, client: await cluster.connect(), partitions }
   const raw = await whileNodesRun(cluster, () =>
-    measured(target, { store, prefix: 'short', temporaryFolder }, options),
+    measured(target, { store, prefix: 'short', temporaryFolder, cores: backupCores }, options),
   )
-  return { tables: [longTurnTable(raw.longTurns), senderTable(raw.senderPairs)], raw }
+  const layout = options.sharesCores
+    ? 'All processes share the cores.'
+    : `The nodes and the producer use ${clusterCores.length} of ${cores.length} cores, and the command and the S3 server use the rest.`
+  const tables = [longTurnTable(raw.longTurns, partitions), senderTable(raw.senderPairs)]
+  return { tables: tables.map((table) => ({ ...table, note: `${layout} ${table.note}` })), raw }
 }
 
 async function measured(
   target: TurnTarget,
   to: BenchBucket,
-  { rounds, warmUpSeconds, longTurnSeconds = 45 }: ContinuousBenchOptions,
+  { rounds, warmUpSeconds, longTurnSeconds = 90 }: ContinuousBenchOptions,
 ): Promise<{ longTurns: LongTurn[]; senderPairs: SenderPair[] }> {
   const leadIn = { leadInMs: warmUpSeconds * 1000 }
   const highest = (await turn(target, unpaced, () => sleep(warmUpSeconds * 500), leadIn)).perSecond
@@ -83,7 +98,6 @@ async function measured(
     }
   }
   await takePairs('As fast as possible', unpaced, rounds / 3)
-  lowerPriority(to.store.pid)
   await takePairs('Half of the highest rate', highest / 2, rounds)
   return { longTurns, senderPairs }
 }
@@ -95,7 +109,7 @@ async function takeLongTurn(
   seconds: number,
 ): Promise<LongTurn> {
   const backup = await RunningBackup.start(target.cluster, to)
-  const agesMs: number[] = []
+  const [firstAgesMs, agesMs]: [number[], number[]] = [[], []]
   let [objectTimesMs, peakBytes, commandSeconds] = [[] as number[], 0, 0]
   const watch = async (): Promise<void> => {
     const [startMs, usedSeconds] = [Date.now(), cpuSeconds([backup.pid])]
@@ -104,7 +118,8 @@ async function takeLongTurn(
       await sleep(listEveryMs - ((Date.now() - startMs) % listEveryMs))
       const names = await namesIn(to, 'journal')
       // The age is taken before the listing counts, because that was the age until the new point was seen.
-      agesMs.push(Date.now() - pointMs)
+      const ages = Date.now() - startMs < firstAgesEndMs ? firstAgesMs : agesMs
+      ages.push(Date.now() - pointMs)
       pointMs = Math.max(pointMs, newestPointMs(names))
       objectTimesMs = names.map(timeOfName).filter((timeMs) => timeMs >= startMs)
     }
@@ -119,9 +134,19 @@ async function takeLongTurn(
     const second = await RunningBackup.start(target.cluster, other)
     await second.kill()
     fullBackup = { files: (await namesIn(other, 'data')).length, peakBytes: second.childPeakBytes }
+    await to.store.removeAll()
   }
   const sends = await turn(target, perSecond, watch, { finish })
-  return { sends, agesMs, objectTimesMs, peakBytes, commandSeconds, fullBackup, log: backup.log }
+  return {
+    sends,
+    firstAgesMs,
+    agesMs,
+    objectTimesMs,
+    peakBytes,
+    commandSeconds,
+    fullBackup,
+    log: backup.log,
+  }
 }
 
 async function takePair(
@@ -140,12 +165,12 @@ async function takePair(
     async prepare() {
       backup = await RunningBackup.start(target.cluster, to)
       startedMs = Date.now()
-      if (perSecond !== unpaced) lowerPriority(backup.pid)
     },
     async finish() {
       const endMs = Date.now()
       await backup?.kill()
       endAgeMs = endMs - Math.max(startedMs, newestPointMs(await namesIn(to, 'journal')))
+      await to.store.removeAll()
     },
   })
   return { without: before ?? (await alone()), during, endAgeMs }

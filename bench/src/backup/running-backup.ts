@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { isPointName, timeOfName } from '@quorate/backup/journal/names'
 import { type LocalCluster, quorateScript, type S3Server, waitUntil } from '@quorate/cluster-tests'
 import { disownProcess, ownProcess } from 'quorate/laboratory'
-import { peaksWithChildren } from '../process-usage.ts'
+import { confineTo, peaksWithChildren } from '../process-usage.ts'
 
 export const everySeconds = 5
 
@@ -13,6 +13,8 @@ export interface BenchBucket {
   readonly store: S3Server
   readonly prefix: string
   readonly temporaryFolder: string
+  /** The cores on which the command runs. */
+  readonly cores: readonly number[]
 }
 
 export class RunningBackup {
@@ -47,6 +49,7 @@ export class RunningBackup {
     })
     await once(child, 'spawn')
     const backup = new RunningBackup(child, child.pid!)
+    confineTo(to.cores, backup.pid)
     await waitUntil(
       'the backup has stored a restore point',
       () => {

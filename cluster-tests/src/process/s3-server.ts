@@ -25,6 +25,8 @@ export interface S3Server extends AsyncDisposable {
   readonly client: S3Client
   /** Returns all keys that start with a prefix, sorted. */
   keys(prefix?: string): Promise<string[]>
+  /** Deletes all objects. */
+  removeAll(): Promise<void>
   /** Stops the server with SIGSTOP, so that requests stall until `resume`. */
   pause(): void
   resume(): void
@@ -118,6 +120,10 @@ export async function startS3Server(
     environment: s3Environment(endpoint, login),
     client,
     keys,
+    async removeAll() {
+      for (const Key of await keys())
+        await client.send(new sdk.DeleteObjectCommand({ Bucket: bucket, Key }))
+    },
     pause: () => void child.kill('SIGSTOP'),
     resume: () => void child.kill('SIGCONT'),
     stop,

@@ -6,7 +6,7 @@ import type { LongTurn, SenderPair } from '../../../src/backup/continuous-tables
 test.skipIf(!areS3ServersInstalled())(
   'the benchmark of a continuous backup sees its restore points, and no send fails',
   async () => {
-    const { raw } = await continuousBackup({ rounds: 1, warmUpSeconds: 1, longTurnSeconds: 20 })
+    const { raw } = await continuousBackup({ rounds: 1, warmUpSeconds: 1, longTurnSeconds: 25 })
     const { longTurns, senderPairs } = raw as { longTurns: LongTurn[]; senderPairs: SenderPair[] }
     for (const { objectTimesMs, peakBytes, fullBackup } of longTurns) {
       expect(objectTimesMs.length).toBeGreaterThan(0)
