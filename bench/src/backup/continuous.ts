@@ -80,8 +80,9 @@ async function measured(
   to: BenchBucket,
   { rounds, warmUpSeconds, longTurnSeconds = 90 }: ContinuousBenchOptions,
 ): Promise<{ longTurns: LongTurn[]; senderPairs: SenderPair[] }> {
-  const leadIn = { leadInMs: warmUpSeconds * 1000 }
-  const highest = (await turn(target, unpaced, () => sleep(warmUpSeconds * 500), leadIn)).perSecond
+  // The nodes compile their code on the cores that they also need for the sends, so they warm up slowly.
+  const leadIn = { leadInMs: warmUpSeconds * 3000 }
+  const highest = (await turn(target, unpaced, () => sleep(warmUpSeconds * 1000), leadIn)).perSecond
   process.stderr.write(`The highest rate is ${thousands(highest)} sends/s.\n`)
   const longTurns: LongTurn[] = []
   for (const divisor of [10, 2]) {
@@ -113,13 +114,15 @@ async function takeLongTurn(
   let [objectTimesMs, peakBytes, commandSeconds] = [[] as number[], 0, 0]
   const watch = async (): Promise<void> => {
     const [startMs, usedSeconds] = [Date.now(), cpuSeconds([backup.pid])]
-    let pointMs = startMs
+    let [pointMs, sampleMs] = [startMs, startMs]
     while (Date.now() - startMs < seconds * 1000) {
       await sleep(listEveryMs - ((Date.now() - startMs) % listEveryMs))
       const names = await namesIn(to, 'journal')
-      // The age is taken before the listing counts, because that was the age until the new point was seen.
-      const ages = Date.now() - startMs < firstAgesEndMs ? firstAgesMs : agesMs
-      ages.push(Date.now() - pointMs)
+      // The old point counts until a listing has shown a new one, and a slow listing counts for all the time that it takes.
+      for (; sampleMs <= Date.now(); sampleMs += listEveryMs) {
+        const ages = sampleMs - startMs <= firstAgesEndMs ? firstAgesMs : agesMs
+        ages.push(sampleMs - pointMs)
+      }
       pointMs = Math.max(pointMs, newestPointMs(names))
       objectTimesMs = names.map(timeOfName).filter((timeMs) => timeMs >= startMs)
     }
