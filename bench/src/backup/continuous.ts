@@ -6,7 +6,6 @@
 // work on the nodes' cores delays sends. With `sharesCores`, all processes use all cores.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { timeOfName } from '@quorate/backup/journal/names'
 import { areS3ServersInstalled, PlannedCluster, startS3Server } from '@quorate/cluster-tests'
 import { allowedCores, confineTo, cpuSeconds, peaksWithChildren } from '../process-usage.ts'
 import type { BenchmarkResult } from '../report.ts'
@@ -16,9 +15,9 @@ import { type LongTurn, longTurnTable, type SenderPair, senderTable } from './co
 import {
   type BenchBucket,
   everySeconds,
-  namesIn,
-  newestPointMs,
+  journalObjects,
   RunningBackup,
+  type StoredJournalObject,
 } from './running-backup.ts'
 import { type TurnTarget, turn } from './turn.ts'
 
@@ -39,8 +38,8 @@ const turnMs = 2 * everySeconds * 1000
 const leadInMs = 2 * everySeconds * 1000
 /** The point of the second round stays the newest for one more interval. */
 const firstAgesEndMs = leadInMs + everySeconds * 1000
-/** The bucket is listed at this interval, so an age is overstated by at most this much. */
-const listEveryMs = 200
+const sampleEveryMs = 10
+const settleMs = 1000
 
 export async function continuousBackup(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
   if (!areS3ServersInstalled())
@@ -58,7 +57,8 @@ export async function continuousBackup(options: ContinuousBenchOptions): Promise
   // These files take gigabytes of memory, so they must also go when the run is interrupted.
   process.once('exit', remove)
   stack.defer(remove)
-  const store = stack.use(await startS3Server('rclone', mkdtempSync(`${temporaryFolder}/store-`)))
+  const storeFolder = mkdtempSync(`${temporaryFolder}/store-`)
+  const store = stack.use(await startS3Server('rclone', storeFolder))
   confineTo(backupCores, store.pid)
   confineTo(clusterCores, process.pid)
   stack.defer(() => confineTo(cores, process.pid))
@@ -66,7 +66,11 @@ export async function continuousBackup(options: ContinuousBenchOptions): Promise
   stack.defer(() => cluster.stop())
   const target = { cluster, client: await cluster.connect(), partitions }
   const raw = await whileNodesRun(cluster, () =>
-    measured(target, { store, prefix: 'short', temporaryFolder, cores: backupCores }, options),
+    measured(
+      target,
+      { store, storeFolder, prefix: 'short', temporaryFolder, cores: backupCores },
+      options,
+    ),
   )
   const layout = options.sharesCores
     ? 'All processes share the cores.'
@@ -110,24 +114,17 @@ async function takeLongTurn(
   seconds: number,
 ): Promise<LongTurn> {
   const backup = await RunningBackup.start(target.cluster, to)
-  const [firstAgesMs, agesMs]: [number[], number[]] = [[], []]
-  let [objectTimesMs, peakBytes, commandSeconds] = [[] as number[], 0, 0]
+  let objects: StoredJournalObject[] = []
+  let [startMs, peakBytes, commandSeconds] = [0, 0, 0]
   const watch = async (): Promise<void> => {
-    const [startMs, usedSeconds] = [Date.now(), cpuSeconds([backup.pid])]
-    let [pointMs, sampleMs] = [startMs, startMs]
-    while (Date.now() - startMs < seconds * 1000) {
-      await sleep(listEveryMs - ((Date.now() - startMs) % listEveryMs))
-      const names = await namesIn(to, 'journal')
-      // The old point counts until a listing has shown a new one, and a slow listing counts for all the time that it takes.
-      for (; sampleMs <= Date.now(); sampleMs += listEveryMs) {
-        const ages = sampleMs - startMs <= firstAgesEndMs ? firstAgesMs : agesMs
-        ages.push(sampleMs - pointMs)
-      }
-      pointMs = Math.max(pointMs, newestPointMs(names))
-      objectTimesMs = names.map(timeOfName).filter((timeMs) => timeMs >= startMs)
-    }
+    const usedSeconds = cpuSeconds([backup.pid])
+    startMs = Date.now()
+    await sleep(seconds * 1000)
     commandSeconds = usedSeconds()
     peakBytes = Math.max(...peaksWithChildren([backup.pid]))
+    // An object that is still arriving gets a time after the end of the turn.
+    await sleep(settleMs)
+    objects = journalObjects(to)
   }
   let fullBackup = { files: 0, peakBytes: 0 }
   // A command takes at most one full backup an hour, so a new command with a new prefix takes it instead.
@@ -136,20 +133,33 @@ async function takeLongTurn(
     const other = { ...to, prefix: `${to.prefix}-full` }
     const second = await RunningBackup.start(target.cluster, other)
     await second.kill()
-    fullBackup = { files: (await namesIn(other, 'data')).length, peakBytes: second.childPeakBytes }
+    fullBackup = {
+      files: (await to.store.keys(`${other.prefix}/data/`)).length,
+      peakBytes: second.childPeakBytes,
+    }
     await to.store.removeAll()
   }
   const sends = await turn(target, perSecond, watch, { finish })
+  const agesFrom = (fromMs: number, toMs: number): number[] =>
+    Array.from({ length: (toMs - fromMs) / sampleEveryMs }, (_, sample) =>
+      ageAt(objects, startMs, startMs + fromMs + sample * sampleEveryMs),
+    )
   return {
     sends,
-    firstAgesMs,
-    agesMs,
-    objectTimesMs,
+    firstAgesMs: agesFrom(0, firstAgesEndMs),
+    agesMs: agesFrom(firstAgesEndMs, seconds * 1000),
+    objectTimesMs: objects.map(({ timeMs }) => timeMs).filter((timeMs) => timeMs >= startMs),
     peakBytes,
     commandSeconds,
     fullBackup,
     log: backup.log,
   }
+}
+
+/** Returns the age of the newest point that was stored at `atMs`. A backup is up to date at `startMs`. */
+function ageAt(objects: readonly StoredJournalObject[], startMs: number, atMs: number): number {
+  const stored = objects.filter(({ isPoint, storedMs }) => isPoint && storedMs <= atMs)
+  return atMs - Math.max(startMs, ...stored.map(({ timeMs }) => timeMs))
 }
 
 async function takePair(
@@ -171,8 +181,9 @@ async function takePair(
     },
     async finish() {
       const endMs = Date.now()
+      await sleep(settleMs)
+      endAgeMs = ageAt(journalObjects(to), startedMs, endMs)
       await backup?.kill()
-      endAgeMs = endMs - Math.max(startedMs, newestPointMs(await namesIn(to, 'journal')))
       await to.store.removeAll()
     },
   })

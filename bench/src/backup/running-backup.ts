@@ -1,6 +1,8 @@
 // Runs `backup create --every` to a local S3 server, and looks at what it has stored there.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { globSync, statSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { isPointName, timeOfName } from '@quorate/backup/journal/names'
 import { type LocalCluster, quorateScript, type S3Server, waitUntil } from '@quorate/cluster-tests'
 import { disownProcess, ownProcess } from 'quorate/laboratory'
@@ -11,6 +13,8 @@ export const everySeconds = 5
 /** The S3 server, the prefix of the backup, and the directory for the command's temporary files. */
 export interface BenchBucket {
   readonly store: S3Server
+  /** The directory in which the server, which is rclone, keeps its files. */
+  readonly storeFolder: string
   readonly prefix: string
   readonly temporaryFolder: string
   /** The cores on which the command runs. */
@@ -79,16 +83,23 @@ export class RunningBackup {
   }
 }
 
-/** Returns the names of the objects below a directory of the backup, such as `journal`. */
-export async function namesIn(
-  { store, prefix }: BenchBucket,
-  directory: string,
-): Promise<string[]> {
-  const keys = await store.keys(`${prefix}/${directory}/`)
-  return keys.map((key) => key.slice(key.lastIndexOf('/') + 1))
+export interface StoredJournalObject {
+  readonly isPoint: boolean
+  /** The time in the object's name. */
+  readonly timeMs: number
+  /** The time at which the server last changed the object's file. */
+  readonly storedMs: number
 }
 
-/** Returns the time of the newest restore point among the names of journal objects, or -Infinity. */
-export function newestPointMs(names: readonly string[]): number {
-  return Math.max(...names.filter(isPointName).map(timeOfName))
+/** Lists the journal's objects, oldest first. It looks at rclone's files, because a listing would make rclone hash them. */
+export function journalObjects({ store, storeFolder, prefix }: BenchBucket): StoredJournalObject[] {
+  const journal = join(storeFolder, 'data', store.bucket, prefix, 'journal')
+  return globSync(`${journal}/*/*`)
+    .sort()
+    .flatMap((path) => {
+      const [name, stat] = [basename(path), statSync(path, { throwIfNoEntry: false })]
+      const timeMs = timeOfName(name)
+      if (stat === undefined || Number.isNaN(timeMs)) return []
+      return [{ isPoint: isPointName(name), timeMs, storedMs: stat.ctimeMs }]
+    })
 }
