@@ -16,7 +16,12 @@ import { unpackPoint } from '../src/journal/unpack.ts'
 import { fill, Gate, kib } from './online-rig.ts'
 import { formatAll, recordsOf, restore, restorePlan, scratchOf, startAll } from './restore-rig.ts'
 import { takeBackup } from './take-backup.ts'
-import { startJournal, type TestJournal, verifiedPoint } from './take-journal.ts'
+import {
+  startJournal,
+  type TestJournal,
+  type TestJournalOptions,
+  verifiedPoint,
+} from './take-journal.ts'
 
 let cluster: TestCluster
 let client: TestClient
@@ -140,6 +145,30 @@ test('a point that one command has dated in the future does not hide the later p
   misled.stop()
   pointWith(sound, 4)
   expect(recordsAt(sound)).toBe(9)
+})
+
+test('the points of a command whose clock is hours behind are not hidden by those of another', () => {
+  const hourMs = 3_600_000
+  let aheadMs = 0
+  const around: TestJournalOptions['around'] = (request) => (attempt, done) =>
+    request(attempt, (error, reply) => {
+      if (attempt.verb !== 'backup-cut' || error !== undefined) return done(error, reply)
+      const cut = JSON.parse(Buffer.from(joinChunks(reply!)).toString())
+      done(
+        undefined,
+        chunksOf(Buffer.from(JSON.stringify({ ...cut, timeMs: cut.timeMs + aheadMs }))),
+      )
+    })
+  const sound = startJournal(cluster, { around })
+  const stoppedMs = sound.nextPoint()
+  const late = startJournal(cluster, { disk: sound.disk, around, wallMs: () => stoppedMs })
+  for (let hours = 1; hours <= 4; hours += 1) {
+    aheadMs = hours * hourMs
+    pointWith(sound, 1)
+  }
+  sound.stop()
+  pointWith(late, 2)
+  expect(recordsAt(late)).toBe(9)
 })
 
 test('a command makes the backup durable on which it builds, because a killed run may not have', () => {

@@ -6,7 +6,7 @@ import { type BackupFolder, checkOwner, DamagedFileError } from '../files/layout
 import type { BackupManifest } from '../files/manifest.ts'
 import { presentIds, readBackup } from '../files/reader.ts'
 import { type PointLog, readHeader } from '../journal/header.ts'
-import { journalHours, lastPointName, namesOfHour, timeOfName } from '../journal/names.ts'
+import { lastPointName, newestTime } from '../journal/names.ts'
 import { baseOf, isPartlyAfter, readPoint } from '../journal/points.ts'
 import { type ChainEnd, type JournalWriterOptions, plausibleTime } from './journal-writer.ts'
 
@@ -83,11 +83,3 @@ const unusableCodes: ReadonlySet<string> = new Set([
   'QUORATE_BACKUP_DAMAGED',
   'QUORATE_BACKUP_NOT_FOUND',
 ])
-
-function newestTime(from: BackupFolder): number {
-  for (const hour of journalHours(from).reverse()) {
-    const name = namesOfHour(from, hour).at(-1)
-    if (name !== undefined) return timeOfName(name)
-  }
-  return 0
-}

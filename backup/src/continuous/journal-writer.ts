@@ -24,6 +24,7 @@ import {
   hourOf,
   hourPath,
   journalPath,
+  newestTime,
   objectName,
   objectPath,
   temporarySuffix,
@@ -124,7 +125,7 @@ export class JournalWriter {
   *store(cut?: PointCut): Task<{ readonly name: string; readonly sizeBytes: number }> {
     const options = this.#options
     const { disk, clusterId, runId } = options
-    this.#timeMs = Math.max(this.#timeMs + 1, plausibleTime(options, cut?.timeMs ?? 0))
+    this.#timeMs = Math.max(this.#timeMs + 1, this.#timeFor(cut?.timeMs ?? 0))
     const name = objectName(this.#timeMs, runId, cut !== undefined)
     const open = writing(() => this.#openFile())
     const header = encodeHeader({
@@ -170,6 +171,16 @@ export class JournalWriter {
     this.#readyHour = undefined
     for (const log of this.#logs.values()) log.rollBack()
     for (const file of files) file?.discard()
+  }
+
+  /**
+   * Returns the time for the name of a point. If this command's clock is behind, it follows the names that another
+   * command has written, because readers look for the latest point only in the journal's newest hours.
+   */
+  #timeFor(cutMs: number): number {
+    const timeMs = plausibleTime(this.#options, cutMs)
+    if (timeMs === cutMs) return timeMs
+    return Math.max(timeMs, Math.min(cutMs, newestTime(this.#options)))
   }
 
   #add({ topicId, partition }: ShardId, end: LogMark): JournalLog {

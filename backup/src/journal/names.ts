@@ -79,6 +79,15 @@ export function lastPointName(
   return undefined
 }
 
+/** Returns the latest time in the name of any object, or 0 if there is none. */
+export function newestTime(from: BackupFolder): number {
+  for (const hour of journalHours(from).reverse()) {
+    const name = namesOfHour(from, hour).at(-1)
+    if (name !== undefined) return timeOfName(name)
+  }
+  return 0
+}
+
 /** Yields the names of the objects after a time, oldest first. It lists one hour at a time. */
 export function* namesAfter(from: BackupFolder, atMs: number): Generator<string> {
   for (const hour of journalHours(from)) {
