@@ -118,7 +118,7 @@ export function checkRestore(restore: ObservedRestore): string[] {
 }
 
 /** Returns the records of the new cluster that retention has deleted, as far as the topic's options allow that. */
-function expiredRecords({ after, committed }: ObservedRestore): ImageRecord[] {
+function expiredRecords({ after, committed }: ObservedRestore): ObservedRestore['committed'] {
   return committed.filter(({ shard, offset, appendTimeMs }) => {
     const partition = after.partitions.get(shard)
     if (partition === undefined || offset >= partition.shard.start.endOffset) return false
@@ -219,14 +219,14 @@ function checkTransactions(restore: ObservedRestore): string[] {
 
 /** Checks that a reader receives exactly the restored records and the new ones, in spite of the gap between them. */
 function checkRecords(
-  { observed, count }: ObservedRestore,
+  restore: ObservedRestore,
   key: ShardKey,
   was: PartitionImage,
   is: PartitionImage,
 ): string[] {
+  const { observed, committed, count } = restore
   const { values, end } = observed.read.get(key)!
   const all = [...was.records, ...is.records]
-  const known = new Map(all.map(({ offset, value }) => [offset, value]))
   const start = is.machine.readableFrom
   const compacts = topicOption(was.topic.config, 'cleanupPolicy') !== 'delete'
   const isRemoved = ({ offset, key }: ImageRecord): boolean =>
@@ -235,6 +235,13 @@ function checkRecords(
     const { offset, value } = record
     return offset >= start && offset < end && values.get(offset) !== value && !isRemoved(record)
   })
+  // The last backup is taken after the read, so it lacks the new records that were deleted in between.
+  const retired = committed.filter(
+    ({ shard, offset }) => shard === key && offset < is.shard.start.endOffset,
+  )
+  const expired = expiredRecords(restore).filter(({ shard }) => shard === key)
+  const deleted = [...expired, ...retired.filter(isRemoved)]
+  const known = new Map([...deleted, ...all].map(({ offset, value }) => [offset, value]))
   const invented = [...values].find(([offset, value]) => known.get(offset) !== value)
   count('records read', values.size)
   if (missed !== undefined) return [`a reader does not receive ${was.name}/${missed.offset}`]
