@@ -4,6 +4,7 @@
 import { deadlineOf } from '@quorate/protocol'
 import {
   awaitedBy,
+  type Call,
   type HeldAccount,
   isHeld,
   type LogAccount,
@@ -24,7 +25,7 @@ export interface DebtConditions {
 }
 
 /** Stands for "no time limit", for work that the cluster cannot be expected to do yet. */
-const later = Number.POSITIVE_INFINITY
+export const later = Number.POSITIVE_INFINITY
 /**
  * The time after which the sender of a half message counts as gone if it stays silent. This exceeds the
  * timeout for answering a check, so that timeout needs no separate allowance.
@@ -60,6 +61,29 @@ export function* debtsOf(account: HeldAccount, conditions: DebtConditions): Gene
   }
 }
 
+/**
+ * Counts the transactions that a partition must keep until their deadlines: their calls have ended, but the partition
+ * knows no outcome. A client that loses its lease after sending the commit may not roll back, and the coordinator may
+ * commit until the deadline. If the clocks were ahead, that can be minutes away.
+ */
+export function inDoubtCountOf(
+  { commits }: HeldAccount,
+  log: LogAccount,
+  wallMs: number,
+  isOpen: (call: Call) => boolean,
+): number {
+  return [...log.shares.values()].filter(({ id, call, producerGroup }) => {
+    const isDecided = commits.has(id) || log.decisions.has(id)
+    return producerGroup === undefined && !isDecided && !isOpen(call) && awaitsDeadline(id, wallMs)
+  }).length
+}
+
+/** Whether a participant still waits for the transaction's deadline before it asks the coordinator for the outcome. */
+function awaitsDeadline(id: string, wallMs: number): boolean {
+  const leftMs = deadlineOf(id) - wallMs
+  return leftMs > 0 && leftMs <= reachMs
+}
+
 function* ofShare(
   { commits }: HeldAccount,
   share: TrackedShare,
@@ -72,11 +96,7 @@ function* ofShare(
     const waits = producerGroup !== undefined && awaitedBy(share) !== undefined
     yield [`${name} is committed, and not readable`, waits ? later : releaseMs]
   } else if (producerGroup === undefined) {
-    const leftMs = deadlineOf(id) - wallMs
-    yield [
-      `${name} is aborted, but not dropped`,
-      leftMs > 0 && leftMs <= reachMs ? later : releaseMs,
-    ]
+    yield [`${name} is aborted, but not dropped`, awaitsDeadline(id, wallMs) ? later : releaseMs]
   } else if (conditions.hasMember(producerGroup)) {
     const pauseMs = Math.min(pauseMsMin * 2 ** (checks - 1), pauseMsMax)
     const withinMs = workMs + Math.max(sessionMs, pauseMs) + releaseMs

@@ -4,13 +4,13 @@
 import { eventClass } from '@quorate/actors/testing'
 import type { NodeOptions } from '@quorate/node/config/node-environment'
 import { keyBytesMax } from '@quorate/node/partition/intake/key-capacity'
-import type { Call } from '../../simulator/checkers/held-account.ts'
+import type { Call, HeldSend, LogAccount } from '../../simulator/checkers/held-account.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import type { Damages } from '../../simulator/cluster/damage.ts'
 import { HeldWitness } from '../../simulator/cluster/held-witness.ts'
 import type { Struck } from '../../simulator/cluster/struck.ts'
 import type { PlanSettings, Step } from '../../simulator/plan/plan.ts'
-import { type Debt, debtsOf } from '../checkers/held-bounds.ts'
+import { type Debt, debtsOf, inDoubtCountOf, later } from '../checkers/held-bounds.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 import type { Workload } from '../workloads/workload.ts'
 import type {
@@ -28,7 +28,7 @@ import {
   SimulatedHalfSender,
   sendTransaction,
 } from './held-senders.ts'
-import { SideTopic } from './side-topic.ts'
+import { SideTopic, sideTopicName } from './side-topic.ts'
 
 const tickMs = 100
 /** How long a call may take beyond its own timeout. */
@@ -166,13 +166,39 @@ class HeldTraffic implements FeatureHooks {
     this.#debts = debts
   }
 
+  /**
+   * Returns a test for the calls that cannot end yet. A handler's transaction is retried for as long as one of its
+   * participants refuses it, and a participant must do so while in-doubt transactions fill its table.
+   */
+  #blockedCalls(living: readonly SenderProcess[]): (call: Call) => boolean {
+    const { plan, topic } = this.#cluster
+    const { account } = this.witness.ledger
+    const max = plan.tables?.openTransactionsMax
+    if (max === undefined) return () => false
+    const isOpen = (call: Call): boolean => living.some(({ open }) => open.has(call))
+    const full = [...account.logs.values()].filter(
+      (log) =>
+        !account.terms.isGone(log.topicId) &&
+        inDoubtCountOf(account, log, this.witness.wallMs, isOpen) >= max,
+    )
+    const goesTo = (record: HeldSend, log: LogAccount): boolean =>
+      record.partition === log.partition &&
+      (record.topic === sideTopicName) === (log.topicId !== topic!.id)
+    // The coordinator's records travel with the commit, so they need no room in its table.
+    return ({ input, records }) =>
+      input !== undefined &&
+      full.some((log) => log !== input.log && records.some((record) => goesTo(record, log)))
+  }
+
   *#owed(): Generator<Debt> {
     const { plan, topic, simulation } = this.#cluster
     const { workMs, timeoutMs, outputEvery } = plan.held!
     const living = this.#senders.filter(({ host }) => !host.crashed)
     const givenMs = Math.max(workMs + 2 * timeoutMs, plan.settings.deliveryTimeoutMs)
+    const isBlocked = this.#blockedCalls(living)
     for (const { open } of living)
-      for (const { name } of open) yield [`${name} does not end`, givenMs + callMs]
+      for (const call of open)
+        yield [`${call.name} does not end`, isBlocked(call) ? later : givenMs + callMs]
     if (!this.#sideTopic.idle) yield ['deleting or creating a topic does not finish', 2 * callMs]
     for (const partition of outputEvery > 0 ? topic!.members.keys() : []) {
       const { key, consumedFrom } = this.witness.ledger.logOf({ topicId: topic!.id, partition })
