@@ -5,6 +5,7 @@
 // disk, and they run on cores that the nodes and the producer do not use. A low priority would not be enough, because any
 // work on the nodes' cores delays sends. With `sharesCores`, all processes use all cores.
 import { mkdtempSync, rmSync } from 'node:fs'
+import { appendFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { areS3ServersInstalled, PlannedCluster, startS3Server } from '@quorate/cluster-tests'
 import { allowedCores, confineTo, cpuSeconds, peaksWithChildren } from '../process-usage.ts'
@@ -19,7 +20,7 @@ import {
   RunningBackup,
   type StoredJournalObject,
 } from './running-backup.ts'
-import { type TurnTarget, turn } from './turn.ts'
+import { type Turn, type TurnTarget, turn } from './turn.ts'
 
 export interface ContinuousBenchOptions {
   /** The number of pairs of turns at half of the highest rate. There are a third as many at the highest rate. */
@@ -40,6 +41,7 @@ const leadInMs = 2 * everySeconds * 1000
 const firstAgesEndMs = leadInMs + everySeconds * 1000
 const sampleEveryMs = 10
 const settleMs = 1000
+const touchedBytes = 7 * 1024 ** 3
 
 export async function continuousBackup(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
   if (!areS3ServersInstalled())
@@ -162,17 +164,31 @@ function ageAt(objects: readonly StoredJournalObject[], startMs: number, atMs: n
   return atMs - Math.max(startMs, ...stored.map(({ timeMs }) => timeMs))
 }
 
+/**
+ * Uses and frees as much memory as a turn needs. A virtual machine can return unused memory to its host, and the next
+ * use then costs about three times as much CPU time. Turns with a backup need more memory, so only they would pay that.
+ */
+async function touchMemory({ temporaryFolder }: BenchBucket): Promise<void> {
+  const [path, block] = [`${temporaryFolder}/touched`, new Uint8Array(8 * 1024 ** 2)]
+  for (let bytes = 0; bytes < touchedBytes; bytes += block.byteLength) await appendFile(path, block)
+  rmSync(path)
+}
+
 async function takePair(
   target: TurnTarget,
   to: BenchBucket,
   perSecond: number,
   isBackupFirst: boolean,
 ): Promise<Omit<SenderPair, 'load'>> {
-  const alone = () => turn(target, perSecond, () => sleep(turnMs), { leadInMs })
+  const alone = async (): Promise<Turn> => {
+    await touchMemory(to)
+    return turn(target, perSecond, () => sleep(turnMs), { leadInMs })
+  }
   const before = isBackupFirst ? undefined : await alone()
   // Each turn has a new topic and a new command, so that the backup has nothing to catch up on.
   let backup: RunningBackup | undefined
   let [startedMs, endAgeMs] = [0, 0]
+  await touchMemory(to)
   const during = await turn(target, perSecond, () => sleep(turnMs), {
     leadInMs,
     async prepare() {
