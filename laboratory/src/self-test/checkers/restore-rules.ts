@@ -2,10 +2,12 @@
 // with what clients received there, and with the histories of the clusters that came before.
 // Guarantees 74, 75, 76, 77 and 79.
 
+import { replayPartition } from '@quorate/backup/replay/replay'
 import { reportIn } from '@quorate/backup/replay/report'
 import type { GroupRecord } from '@quorate/node/metadata/group-record'
 import { letterTopicOf } from '@quorate/node/metadata/letter-topics'
 import { type Cursor, firstUnsettled, isParked } from '@quorate/node/partition/cursors/cursor'
+import { commits } from '@quorate/node/partition/parts/commits'
 import { cursors } from '@quorate/node/partition/parts/cursors'
 import { deadLettersOf } from '@quorate/node/partition/parts/dead-letter-rows'
 import { type DeadLetters, deadLetters } from '@quorate/node/partition/parts/dead-letters'
@@ -179,7 +181,29 @@ function stepsOf(restore: ObservedRestore, key: ShardKey): TransactionStep[] {
   return [...retired, ...was.entries, ...later].flatMap(({ steps }) => steps)
 }
 
-/** Checks that each transaction is whole or absent, unless the report of a salvaged backup lists it. */
+/**
+ * Returns true if retention had deleted a partition's part in a transaction before the salvage. The transaction was
+ * then committed and finished before the log start. Guarantee 79 does not promise to report such a transaction.
+ */
+function isRetired({ before, old }: ObservedRestore, key: ShardKey, id: string): boolean {
+  if (before.backup.manifest.kind !== 'salvaged') return false
+  const { topic, shard, entries } = before.partitions.get(key)!
+  if (entries.some(({ steps }) => steps.some((step) => step.id === id))) return false
+  const isCommittedEarlier = [...(old.logs.get(key)?.values() ?? [])].some(
+    ({ index, steps }) =>
+      index <= shard.start.index &&
+      steps.some((step) => step.id === id && (step.kind === 'commit' || step.kind === 'commits')),
+  )
+  if (!isCommittedEarlier) return false
+  const atStart = replayPartition(before.backup, { topic, shard: { ...shard, files: [] } })
+  const unfinished = [...atStart.part(commits).unreleased(), ...atStart.part(holds).all()]
+  return !unfinished.some((each) => each.id === id)
+}
+
+/**
+ * Checks that each transaction is whole or absent, unless the report of a salvaged backup lists it, or retention has
+ * deleted the evidence.
+ */
 function checkTransactions(restore: ObservedRestore): string[] {
   const { before, after, count } = restore
   const keys = [...before.partitions.keys()].filter((key) => after.partitions.has(key))
@@ -194,12 +218,15 @@ function checkTransactions(restore: ObservedRestore): string[] {
     for (const step of steps.get(key)!) {
       const { id } = step
       for (const other of step.kind === 'commit' ? step.others : []) {
-        if (steps.has(other) && !facts.has(`${other} commits ${id}`))
+        const isMissing = steps.has(other) && !facts.has(`${other} commits ${id}`)
+        // A participant's own share is evidence too, even if retention has deleted the commit.
+        if (isMissing && (facts.has(`${other} hold ${id}`) || !isRetired(restore, key, id)))
           torn.set(id, `is committed in ${nameOf(key)}, but missing in ${nameOf(other)}`)
       }
       const coordinator = step.kind === 'hold' ? step.coordinator : undefined
       if (coordinator === undefined || !steps.has(coordinator)) continue
-      if (facts.has(`${key} commits ${id}`) && !facts.has(`${coordinator} commit ${id}`))
+      const isLost = facts.has(`${key} commits ${id}`) && !facts.has(`${coordinator} commit ${id}`)
+      if (isLost && !isRetired(restore, key, id))
         torn.set(id, `is released in ${nameOf(key)}, but not committed in ${nameOf(coordinator)}`)
     }
     for (const { id, owner, committed } of before.partitions.get(key)!.machine.part(holds).all()) {
