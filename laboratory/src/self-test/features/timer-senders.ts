@@ -73,6 +73,8 @@ export class TimerSender {
   readonly #producer: ProducerCore
   readonly #member: ReturnType<SimulatedClient['core']['halfMember']> | undefined
   readonly #speed: number
+  /** The messages whose handler's transaction has not ended yet. */
+  readonly #committing = new Set<Lease>()
 
   constructor(cluster: SimulatedCluster, client: SimulatedClient, commons: SenderCommons) {
     const { deliveryTimeoutMs, calendarSpeed = 1 } = cluster.plan.settings
@@ -94,6 +96,11 @@ export class TimerSender {
         : client.core.halfMember({ producerGroup: 'timers' }, ({ key }, answer) =>
             answer(this.#decide(key, 'rollback')),
           )
+  }
+
+  /** True while the consumer retries a handler's transaction that a full partition has refused. */
+  get waitsForRoom(): boolean {
+    return [...this.#committing].some(({ work }) => work?.refusal?.startsWith('QUORATE_HELD_FULL'))
   }
 
   /** Cancels a timer, or sets one. One in six of those that it sets is cancelled at the moment when it is due. */
@@ -234,7 +241,9 @@ export class TimerSender {
       const { setting, record } = this.#delayed(call, this.#timerName())
       const end = this.#begin('handler', `${setting.mark} ${setting.name}`)
       const records = [record, ...this.#cancellations(call, setting.name)]
+      this.#committing.add(lease)
       consumer.settle(lease, { kind: 'ack', records }, (isCommitted) => {
+        this.#committing.delete(lease)
         this.#history.told(call, isCommitted ? 'committed' : 'unknown')
         end(isCommitted ? 'committed' : 'unknown')
       })

@@ -169,8 +169,11 @@ class TimerTraffic implements FeatureHooks {
   #unfinished(healthyMs: number): string[] {
     const { plan } = this.#cluster
     const longestMs = plan.timers!.delayMs * (plan.settings.calendarSpeed ?? 1)
-    if ([...this.#senders.values()].some(({ open }) => open > 0))
-      return ['a call about a timer does not end']
+    const senders = [...this.#senders.values()]
+    const calls = senders.some(({ open }) => open > 0) ? ['a call about a timer does not end'] : []
+    // The consumer retries a handler's transaction while a partition is full. The far timers take up part of that room
+    // for ever, so they must be fired first.
+    if (calls.length > 0 && !senders.some(({ waitsForRoom }) => waitsForRoom)) return calls
     const [askedMs, answered] = [this.witness.trueMs, this.witness.history.list()]
     const listed = this.#ask<{ records: DelayedRecord[] }>('delayed', { limit: 1_000 })
     if (listed === undefined) return ['the pending timers cannot be listed']
@@ -181,7 +184,7 @@ class TimerTraffic implements FeatureHooks {
       schedule,
     }))
     answered(pending)
-    const [sender] = this.#senders.values()
+    const [sender] = senders
     // A leader notices an accelerated wall clock only in its periodic work, so a frequent schedule is nearly always due.
     const tickedUntilMs = plan.settings.calendarSpeed === undefined ? askedMs : healthyMs
     const late = pending.flatMap(({ id, mark, dueMs, schedule }) => {
@@ -196,7 +199,7 @@ class TimerTraffic implements FeatureHooks {
       const isFarAhead = !termsOf(plan).hasRightClocks && dueMs > askedMs + longestMs
       return (schedule ? dueMs > tickedUntilMs : isFarAhead) ? [] : [`${mark} does not fire`]
     })
-    return [...late, ...missingTimers(this.witness.history)]
+    return [...calls, ...late, ...missingTimers(this.witness.history)]
   }
 
   #startIn(client: SimulatedClient): void {
