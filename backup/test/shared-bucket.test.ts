@@ -235,6 +235,24 @@ describe('two runs at once', () => {
     }
   })
 
+  test("pruning spares a run's files if the store's clock has gone back, until the run is overtaken", () => {
+    for (const publishes of [true, false]) {
+      const site = new Site().daily(2).pass(-0.1)
+      const before = site.dataKeys
+      const writer = writerOf(site.folder)
+      const contents = { ...site.source.contents(writer), timeMs: site.bucket.nowMs }
+      writer.disk.syncFolderSync(`${writer.folder}/data`)
+      const uploaded = site.dataKeys.filter((key) => !before.includes(key))
+      site.pass(3).backUp()
+      expect(uploaded).not.toEqual([])
+      expect(site.dataKeys).toEqual(expect.arrayContaining(uploaded))
+      if (publishes) {
+        writer.publish(contents)
+        site.expectWhole(8, 'after both runs')
+      } else expect(site.daily(4).dataKeys.filter((key) => uploaded.includes(key))).toEqual([])
+    }
+  })
+
   test('a delayed deletion does not hit a file that another run has uploaded again', () => {
     // The backups in between lack the partition's files, so pruning deletes them and the last run uploads them again.
     const site = new Site()
@@ -266,6 +284,26 @@ describe('two runs at once', () => {
     expect(openBackup(site.folder, first.manifest.id).sha256).toBe(first.sha256)
     expect(openBackup(site.folder).sha256).toBe(second.sha256)
   })
+
+  test.each(['before it publishes', 'while its manifest is on its way'])(
+    'a run whose id is taken is overtaken like any other, if days pass %s',
+    (when) => {
+      const site = new Site().daily(1).pass(1)
+      const writer = writerOf(site.folder)
+      const contents = { ...site.source.contents(writer), timeMs: site.bucket.nowMs }
+      const { id } = site.backUp().manifest
+      if (when === 'before it publishes') site.pass(3)
+      else {
+        site.bucket.beforeEffect = ({ kind, key }) => {
+          if (kind === 'put' && key.includes('/manifests/')) site.pass(3)
+        }
+      }
+      expect(failureOf(() => writer.publish(contents))).toMatch(
+        new RegExp(`^QUORATE_BACKUP_INCOMPLETE.*stored ${id} more than a day ago`),
+      )
+      expect(sequencesIn(site.folder)).toEqual([1, 2])
+    },
+  )
 
   test('a slow run does not remove the mark of a journal', () => {
     for (let count = 1; ; count += 1) {

@@ -80,12 +80,8 @@ export function takeInventory(
     })
   }
   if (!isOurs) checkEmpty(from, names, catalog as DamagedFileError)
-  bucketOf(from.disk)?.readAhead(
-    [...unlisted].map((sha256) => ({ path: dataPath(from, sha256), tailBytes: trailerBytes })),
-  )
-  for (const sha256 of unlisted) {
-    const read = orDamage(() => readTrailer(from, sha256))
-    if (read instanceof DamagedFileError || read?.clusterId !== clusterId) continue
+  for (const [sha256, read] of trailersOf(from, [...unlisted])) {
+    if (read.clusterId !== clusterId) continue
     const file = { sha256, sizeBytes: read.sizeBytes, last: read.last }
     recentFiles.push(file)
     found(read.shard, read.before, file)
@@ -147,6 +143,20 @@ function forEachFile({ shards }: BackupManifest, found: FileVisitor): void {
     for (const [position, file] of files.entries()) {
       found(shard, files[position - 1]?.last ?? start, file)
     }
+  }
+}
+
+/** Yields the hash and the trailer of each of these data files, unless its trailer is missing or damaged. */
+export function* trailersOf(
+  from: BackupFolder,
+  hashes: readonly string[],
+): Generator<[sha256: string, trailer: Trailer & { readonly sizeBytes: number }]> {
+  bucketOf(from.disk)?.readAhead(
+    hashes.map((sha256) => ({ path: dataPath(from, sha256), tailBytes: trailerBytes })),
+  )
+  for (const sha256 of hashes) {
+    const read = orDamage(() => readTrailer(from, sha256))
+    if (read !== undefined && !(read instanceof DamagedFileError)) yield [sha256, read]
   }
 }
 

@@ -1,9 +1,10 @@
 // Removes old backups. The manifests go first, and the data files only once that removal is durable, so every manifest
 // that survives a crash still has its files and its part of the journal. In a bucket, it also spares what concurrent
 // runs may use.
-import { bucketOf } from './bucket-access.ts'
+import { bucketOf, type StoredObject } from './bucket-access.ts'
 import { orDamage } from './catalog.ts'
 import { type DatedBackup, firstNeeded, type Keep, type KeptPeriod, periodOf } from './expiry.ts'
+import { trailersOf } from './inventory.ts'
 import {
   type BackupFolder,
   checkOwner,
@@ -17,7 +18,14 @@ import {
 } from './layout.ts'
 import { type BackupManifest, filesOf } from './manifest.ts'
 import { namesIn, presentIds, readBackup } from './reader.ts'
-import { type BucketContents, listBucket, overtakerOf, sparedIn } from './shared-bucket.ts'
+import {
+  type BucketContents,
+  listBucket,
+  overtakerOf,
+  type Spared,
+  sparedIn,
+} from './shared-bucket.ts'
+import { runOf } from './trailer.ts'
 
 export type { Keep } from './expiry.ts'
 
@@ -94,7 +102,7 @@ export function prune(target: PruneTarget, keep: Keep, journal: JournalPruner): 
 
 interface Choice {
   readonly removed: readonly string[]
-  /** The hashes of the files that the kept backups list. */
+  /** The hashes of the files that the kept backups list, and of those that `filesOfLaterRuns` has found. */
   readonly needed: ReadonlySet<string>
   /** In a bucket, the files that were stored at or after this time stay as well. */
   readonly sparedSinceMs: number
@@ -109,8 +117,10 @@ function choose(
 ): Choice | { readonly damaged: readonly DamagedFileError[] } {
   const ids = listed?.manifests.objects.map(({ name }) => name) ?? presentIds(target)
   const backups: DatedBackup[] = []
+  const unlisted = new Map(listed?.data.objects)
   const damaged = forEachManifest(target, ids, (manifest) => {
     checkOwner(target, manifest.clusterId, target.clusterId)
+    for (const { sha256 } of manifest.shards.flatMap(filesOf)) unlisted.delete(sha256)
     backups.push({ id: manifest.id, timeMs: manifest.timeMs, isBase: isBase(manifest, listed) })
   })
   if (damaged.length > 0) return { damaged }
@@ -131,7 +141,28 @@ function choose(
     if (manifest.kind === 'consistent') journal.addBase(manifest)
   })
   if (lost.length > 0) return { damaged: lost }
+  if (spared !== undefined)
+    for (const sha256 of filesOfLaterRuns(target, [...unlisted.values()], spared))
+      needed.add(sha256)
   return { removed: ids.filter((id) => !isKept(id)), needed, sparedSinceMs: spared?.sinceMs ?? 0 }
+}
+
+/**
+ * Returns the hashes of the files that look too old to be spared, but that a run in progress may have uploaded. Such
+ * files exist if the store's clock has gone back. No manifest lists them yet, so only their trailers identify the run.
+ */
+function filesOfLaterRuns(
+  from: BackupFolder,
+  unlisted: readonly StoredObject[],
+  spared: Spared,
+): string[] {
+  const old = unlisted
+    .filter(({ storedAtMs }) => storedAtMs < spared.sinceMs)
+    .map(({ name }) => name)
+  if (old.length === 0) return []
+  return [...trailersOf(from, old)].flatMap(([sha256, trailer]) =>
+    runOf(trailer) > spared.sequence ? [sha256] : [],
+  )
 }
 
 /**
@@ -177,7 +208,7 @@ function isBase({ id, kind, shards }: BackupManifest, listed: BucketContents | u
   if (kind !== 'consistent' || listed === undefined) return kind === 'consistent'
   const { manifests, data } = listed
   const storedAtMs = manifests.objects.find(({ name }) => name === id)?.storedAtMs ?? 0
-  if (overtakerOf(manifests, id, storedAtMs) !== undefined) return false
+  if (overtakerOf(manifests, sequenceOf(id), storedAtMs) !== undefined) return false
   return shards.flatMap(filesOf).every((file) => data.damageOf(file) === undefined)
 }
 

@@ -3,7 +3,8 @@
 //
 // 1. A run chooses its sequence number when it starts. A slow run therefore never displaces a later run's backup.
 // 2. A run reuses only the files of the backups from the newest consistent one on, and files that were stored after it.
-// 3. Pruning spares everything that rule 2 has allowed during the last two days, by the store's clock.
+// 3. Pruning spares everything that rule 2 has allowed during the last two days, by the store's clock. That clock
+//    can go back, so pruning also spares a file whose sequence number is above that of the oldest spared backup.
 // 4. A run does not publish if a backup with the same or a higher sequence number was stored more than a day ago. Such a
 //    run is called overtaken, and rule 3 may no longer protect its files.
 // 5. A run puts its sequence number into its data files. A file that pruning has decided to delete is therefore never
@@ -77,14 +78,14 @@ export function listBucket(from: BackupFolder): BucketContents | undefined {
   return { manifests: { nowMs, objects: manifests }, data: new ListedData(from, bucket) }
 }
 
-/** Returns the manifest that forbids publishing the backup `id` at `atMs` by rule 4, if there is one. */
+/** Returns the manifest that forbids the run with this sequence number to publish at `atMs` by rule 4, if there is one. */
 export function overtakerOf(
   { objects }: ObjectListing,
-  id: string,
+  sequence: number,
   atMs: number,
 ): StoredObject | undefined {
   return objects.find(
-    ({ name, storedAtMs }) => sequenceOf(name) >= sequenceOf(id) && storedAtMs < atMs - overtakenMs,
+    ({ name, storedAtMs }) => sequenceOf(name) >= sequence && storedAtMs < atMs - overtakenMs,
   )
 }
 

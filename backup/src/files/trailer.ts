@@ -14,8 +14,8 @@ export interface Trailer {
   /** The position of the last entry. Invariant: it equals `before` exactly if the file holds a state. */
   readonly last: LogMark
   /**
-   * In a bucket, the sequence number of the run that writes the file. It only makes the file's name differ from those
-   * of earlier runs. It is stored in place of the append time of `before`, which no reader uses.
+   * In a bucket, the sequence number of the run that writes the file. It makes the file's name differ from those
+   * of earlier runs. It is stored in place of the append time of `before`, so `runOf` must read it from there.
    */
   readonly sequence?: number | undefined
 }
@@ -47,6 +47,14 @@ export function encodeTrailer({ clusterId, shard, before, last, sequence }: Trai
   const bytes = writer.finish()
   viewOf(bytes).setUint32(crcAt, crc32c(bytes.subarray(0, crcAt)))
   return bytes
+}
+
+/** No run has a sequence number as high as this, and no clock shows a time as low. */
+const sequenceLimit = 1e9
+
+/** Returns the sequence number in a decoded trailer, or 0 if the file was copied into the bucket from a directory. */
+export function runOf({ before }: Trailer): number {
+  return before.appendTimeMs < sequenceLimit ? before.appendTimeMs : 0
 }
 
 /** Decodes `trailerBytes` bytes. Returns undefined if they are damaged or have another format. */

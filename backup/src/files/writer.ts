@@ -3,6 +3,7 @@
 // in a directory is read before it is reused, so that its damage does not pass into the new backup. In a bucket, that
 // would download the whole backup, so only its size is checked. shared-bucket.ts has the rules that replace the lock.
 
+import { required } from '@quorate/node/observe/invariants'
 import { folderOf } from '@quorate/node/storage/disk/disk'
 import { replaceFileSync, writeNewFileSync } from '@quorate/node/storage/folder/checked-text'
 import { type ShardId, type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
@@ -257,7 +258,9 @@ export class BackupWriter implements BackupFolder {
   /** Throws unless the backup `id` is safe from the other runs that share the bucket. */
   #checkShared({ manifests, data }: BucketContents, id: string, files: readonly DataFile[]): void {
     const storedAtMs = manifests.objects.find(({ name }) => name === id)?.storedAtMs
-    const overtaker = overtakerOf(manifests, id, storedAtMs ?? manifests.nowMs)
+    // The number in `id` is higher if the run's own id was taken. The backup that took it can still overtake the run.
+    const sequence = required(this.#sequence, 'a run in a bucket has a sequence number')
+    const overtaker = overtakerOf(manifests, sequence, storedAtMs ?? manifests.nowMs)
     if (overtaker !== undefined) {
       const detail = `another run stored ${overtaker.name} more than a day ago, and may have removed files that this run needs; run the command again`
       throw new QuorateError('QUORATE_BACKUP_INCOMPLETE', detail)
@@ -273,7 +276,6 @@ export class BackupWriter implements BackupFolder {
   #confirmInBucket(id: string, files: readonly DataFile[]): void {
     const listed = listBucket(this)
     if (listed === undefined) return
-    this.#sequence = sequenceOf(id) + 1
     try {
       this.#checkShared(listed, id, files)
     } catch (error) {
@@ -282,6 +284,7 @@ export class BackupWriter implements BackupFolder {
       this.disk.syncFolderSync(`${this.folder}/${manifestsName}`)
       throw error
     }
+    this.#sequence = sequenceOf(id) + 1
   }
 
   #seal(file: NewFile, trailer: Trailer): DataFile {
