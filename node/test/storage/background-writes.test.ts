@@ -161,6 +161,7 @@ describe('a large move', () => {
     let walBytes = 0
     const pacer = new MovePacer({
       walBytes: () => walBytes,
+      monotonicMs: () => 0,
       isUrgent: () => false,
       runAfter: (_delayMs, run) => run(),
     })

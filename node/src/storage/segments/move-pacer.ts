@@ -1,12 +1,14 @@
 // Decides how fast entries move from the WAL to segments. A move shares the disk and the event loop with new records,
-// so under light load it pauses between its writes. Under heavy load it keeps up with the WAL instead. It runs in the
-// segment actor (segment-writer.ts), and segment-move.ts asks it before and after each write.
+// so under light load it pauses between its writes, and the moves of many logs start one after the other. Under heavy
+// load they keep up with the WAL instead. The pacer runs in the segment actor (segment-writer.ts), which asks it before
+// each move. segment-move.ts asks it before and after each write.
 
 import { blockBytes, blocksFor } from '../log-files/wal-format.ts'
 
 export interface MovePacerOptions {
   /** Returns the number of bytes that the WAL has written so far. */
   readonly walBytes: () => number
+  readonly monotonicMs: () => number
   /** Returns true if finishing the move matters more than the latency of new records. */
   readonly isUrgent: () => boolean
   /** Runs a function inside the segment actor after a delay. */
@@ -23,6 +25,8 @@ const piecePerWalByte = 4
 const pauseMaxMs = 50
 /** The interval at which a paused move checks whether it must continue. */
 const checkEveryMs = 10
+/** The moves of one job must all have started when the WAL has written this fraction of a file, or after this time. */
+const jobSpanMax = { walFileShare: 7 / 8, ms: 5000 }
 
 export class MovePacer {
   readonly #options: MovePacerOptions
@@ -51,6 +55,27 @@ export class MovePacer {
   /** Runs `next` after the event loop has had a turn. */
   nextTurn(next: () => void): void {
     this.#options.runAfter(1, next)
+  }
+
+  /**
+   * Registers the start of a job with `moveCount` moves, and returns a function that runs `start` when the next move is
+   * due. The move after that is due once the WAL has written another `bytes` bytes, or after `pauseMaxMs`. If all moves
+   * ran at once, each write of the WAL would wait behind their fsyncs for as long as the job lasts.
+   */
+  beginJob(moveCount: number, walFileBytes: number): (bytes: number, start: () => void) => void {
+    const { walBytes, monotonicMs, runAfter } = this.#options
+    const stepBytesMax = (jobSpanMax.walFileShare * walFileBytes) / moveCount
+    const stepMs = Math.min(pauseMaxMs, jobSpanMax.ms / moveCount)
+    let next = { bytes: walBytes(), ms: monotonicMs() }
+    return (bytes, start) => {
+      const due = next
+      next = { bytes: due.bytes + Math.min(bytes, stepBytesMax), ms: due.ms + stepMs }
+      const check = (): void => {
+        if (walBytes() >= due.bytes || monotonicMs() >= due.ms || this.isUrgent) start()
+        else runAfter(checkEveryMs, check)
+      }
+      check()
+    }
   }
 
   /**

@@ -73,11 +73,6 @@ export interface SegmentWriterOptions {
   readonly rewritten: (path: string) => void
 }
 
-interface Task {
-  readonly log: ShardLogState
-  readonly through: number
-}
-
 const gatherMs = 20
 const damagedCode = 'QUORATE_STORAGE_DAMAGED'
 /** The maximum number of shards whose entries are moved concurrently. The moves share the limit on background IO. */
@@ -117,6 +112,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
     this.#copies = new CopyForward(options)
     this.#pacer = new MovePacer({
       walBytes: options.walBytes,
+      monotonicMs: () => this.#context.clock.monotonicMs(),
       isUrgent: () =>
         options.walFiles.count > pacedWalFilesMax ||
         this.#needsSpace ||
@@ -220,8 +216,8 @@ export class SegmentActor implements Actor<SegmentMessage> {
       this.#repair(repair)
       return
     }
-    const tasks = this.#dueTasks()
-    if (tasks.length === 0) {
+    const due = this.#options.logs().filter((log) => this.#dueThrough(log) !== undefined)
+    if (due.length === 0) {
       this.#needsSpace = false
       this.#options.diskFull(false)
       // No entry can move to a segment now, but uncommitted entries may keep the oldest WAL file in
@@ -230,30 +226,23 @@ export class SegmentActor implements Actor<SegmentMessage> {
       return
     }
     this.#busy = true
-    this.#run(tasks)
+    this.#run(due)
   }
 
-  #dueTasks(): Task[] {
+  /** Returns the index up to which a log's entries should move now, or undefined if no move is due. */
+  #dueThrough(log: ShardLogState): number | undefined {
     const { settings, walFiles } = this.#options
     const { current } = walFiles
-    const tasks: Task[] = []
-    for (const log of this.#options.logs()) {
-      const hole = log.damaged.after(log.settled.index)
-      const movable = Math.min(
-        log.commitIndex,
-        log.durableIndex,
-        (hole?.firstIndex ?? Infinity) - 1,
-      )
-      if (log.dropped || this.#stuck.has(log) || movable <= log.settled.index) continue
-      const old = log.findRecord(log.settled.index + 1, movable, ({ file }) => file !== current)
-      const roll = log.rolls.findLast((index) => index <= movable)
-      const isDue =
-        old !== undefined || this.movesEarly(log) || settings.probe.provoke('storage.move-early')
-      const through = isDue ? movable : roll
-      if (through === undefined || through <= log.settled.index) continue
-      tasks.push({ log, through: this.#needsSpace ? lastInFirstFile(log, through) : through })
-    }
-    return tasks
+    const hole = log.damaged.after(log.settled.index)
+    const movable = Math.min(log.commitIndex, log.durableIndex, (hole?.firstIndex ?? Infinity) - 1)
+    if (log.dropped || this.#stuck.has(log) || movable <= log.settled.index) return undefined
+    const old = log.findRecord(log.settled.index + 1, movable, ({ file }) => file !== current)
+    const roll = log.rolls.findLast((index) => index <= movable)
+    const isDue =
+      old !== undefined || this.movesEarly(log) || settings.probe.provoke('storage.move-early')
+    const through = isDue ? movable : roll
+    if (through === undefined || through <= log.settled.index) return undefined
+    return this.#needsSpace ? lastInFirstFile(log, through) : through
   }
 
   get #moveOptions(): MoveOptions {
@@ -266,18 +255,25 @@ export class SegmentActor implements Actor<SegmentMessage> {
     return { disk, identity, gate, pacer: this.#pacer, ...indexing, probe, continueWith }
   }
 
-  #run(tasks: readonly Task[]): void {
+  #run(logs: readonly ShardLogState[]): void {
     const outcomes: MoveOutcome[] = []
-    const waiting = [...tasks]
+    const waiting = [...logs]
     const options = this.#moveOptions
+    const whenDue = this.#pacer.beginJob(logs.length, this.#options.settings.walFileBytes)
+    const ended = (outcome: MoveOutcome): void => {
+      outcomes.push(outcome)
+      if (outcomes.length === logs.length) this.#moved(outcomes)
+      else startNext()
+    }
     const startNext = (): void => {
-      const task = waiting.shift()
-      if (task === undefined) return
-      new SegmentMove(task.log, task.through, options, (outcome) => {
-        outcomes.push(outcome)
-        if (outcomes.length === tasks.length) this.#moved(outcomes)
-        else startNext()
-      }).start()
+      const log = waiting.shift()
+      if (log === undefined) return
+      // The move of a busy log pauses between its own writes, so the next move need not wait for it.
+      whenDue(this.movesEarly(log) ? 0 : log.tailBytes, () => {
+        // The move includes the entries that have arrived since the job began, because they are still cached.
+        const through = this.#dueThrough(log) ?? log.settled.index
+        new SegmentMove(log, through, options, ended).start()
+      })
     }
     for (let number = 0; number < movesMax; number += 1) startNext()
   }
