@@ -11,10 +11,10 @@ import { newerFormat } from '../files/layout.ts'
 import { shardName } from '../files/manifest.ts'
 import type { PointCut, PointLog } from '../journal/header.ts'
 import { type BackupCut, takeCut } from '../online/cut.ts'
-import { committedIn, type Listing, listLogs } from '../online/listing.ts'
+import { committedInFollowers, type Listing, listLogs } from '../online/listing.ts'
 import { type CopyTarget, copiesMax, LogCopy } from '../online/log-copy.ts'
 import { type BackupRun, incomplete } from '../online/run.ts'
-import { Sources } from '../online/sources.ts'
+import { readsPerNodeMax, Sources } from '../online/sources.ts'
 import type { ChainEnd, JournalWriter } from './journal-writer.ts'
 
 export interface RoundOptions {
@@ -38,6 +38,12 @@ const heartbeatMs = 100
  * that it lists, and 128 KiB for each that it reads.
  */
 const passShare = { wanted: 2 ** -5, perListedLog: 2 ** -16, perChangedLog: 2 ** -12 }
+/**
+ * A copy that is expected to be small sends its reads together, which halves their cost for the nodes. It may have this
+ * share of a full object, which is 32 MiB, and no more than the rate limit allows in `rateMs`. If the expectation is wrong,
+ * the replies of one node still fit into the 64 MiB that it queues for a connection.
+ */
+const burst = { share: 2 ** -4, rateMs: 1000, copies: 128, readsPerNode: 48 }
 /** A pass should be smaller if the rate limit would make it last longer than this. */
 const passMs = 250
 /** The shortest time from the start of one pass to the start of the next. */
@@ -64,6 +70,8 @@ export class Rounds {
   #passEveryMs = Number.POSITIVE_INFINITY
   /** The monotonic time at which the last pass or cut began. */
   #passAtMs = 0
+  /** The average size of the entries of the last copy that read any. */
+  #entryBytes = Number.POSITIVE_INFINITY
   /** True while a restore point is being stored. */
   #isStoringPoint = false
   /** Ends the wait of `#runPasses` for the next pass. */
@@ -94,7 +102,7 @@ export class Rounds {
     yield* this.#listAgain()
     const targets = [...this.#sources.listing.logs.values()]
       .filter(({ shard }) => shardKey(shard) !== metadataKey)
-      .map((log) => ({ shard: log.shard, index: committedIn(log) }))
+      .map((log) => ({ shard: log.shard, index: committedInFollowers(log) }))
     yield* this.#copy(targets, mustEnd)
   }
 
@@ -227,11 +235,15 @@ export class Rounds {
       () => writer.isFull || mustEnd(),
       this.#progressOf(entriesLeft),
     )
+    const [totalEntries, beforeBytes] = [entriesLeft(), this.#sources.readBytes]
+    const isBurst = totalEntries * this.#entryBytes <= this.#burstBytesMax
+    this.#sources.readsPerNode = isBurst ? burst.readsPerNode : readsPerNodeMax
     while (entriesLeft() > 0 && !mustEnd()) {
       const queue = targets
         .filter(({ shard, index }) => writer.log(shard).last.index < index)
         .values()
-      const copies = Array.from({ length: copiesMax }, () => this.#copyFrom(queue, attempt))
+      const length = Math.min(targets.length, isBurst ? burst.copies : copiesMax)
+      const copies = Array.from({ length }, () => this.#copyFrom(queue, attempt))
       const tasks = writer.isFull ? [this.#store(), ...copies] : copies
       yield* all(tasks.map((task) => attempt.run(task)))
       if (attempt.failure !== undefined) {
@@ -240,7 +252,15 @@ export class Rounds {
       }
       if (!writer.isFull) break
     }
+    const copiedEntries = totalEntries - entriesLeft()
+    if (copiedEntries > 0 && targets.length > 1)
+      this.#entryBytes = (this.#sources.readBytes - beforeBytes) / copiedEntries
     return entriesLeft() === 0 ? undefined : attempt.obstacle
+  }
+
+  get #burstBytesMax(): number {
+    const ofRate = (this.#options.bytesPerSecond * burst.rateMs) / 1000
+    return Math.min(this.#writer.objectBytesMax * burst.share, ofRate)
   }
 
   *#copyFrom(queue: Iterable<CopyTarget>, attempt: CopyAttempt): Task {

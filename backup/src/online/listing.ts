@@ -87,6 +87,12 @@ export function committedIn({ replicas }: ListedLog): number {
   return Math.max(...replicas.map(({ commitIndex }) => commitIndex))
 }
 
+/** Returns the highest index that some follower knew to be committed, or the leader's if no follower is listed. */
+export function committedInFollowers(log: ListedLog): number {
+  const followers = log.replicas.filter(({ isLeader }) => !isLeader)
+  return committedIn(followers.length === 0 ? log : { ...log, replicas: followers })
+}
+
 /** Returns the size of all logs, counting the largest replica of each. */
 export function listedBytes({ logs }: Listing): number {
   let bytes = 0

@@ -80,7 +80,7 @@ export class LogCopy<Sink extends LogSink = LogSink> {
     let overtakes = 0
     while (!this.hasStart || this.writer.last.index < lastIndex) {
       if (this.dependencies.mustPause?.()) return 'paused'
-      const replica = sources.choose(this.shard, excluded)
+      const replica = sources.choose(this.shard, lastIndex, excluded)
       if (replica === undefined) {
         const ofNode = sources.failure && obstacleOf(sources.failure)
         return { obstacle: obstacle ?? ofNode ?? 'no node that is up has a replica' }

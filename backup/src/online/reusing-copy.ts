@@ -33,7 +33,7 @@ export class ReusingCopy extends LogCopy<ShardWriter> {
   *newBytes(): Task<number> {
     const excluded = new Set<string>()
     for (;;) {
-      const replica = this.dependencies.sources.choose(this.shard, excluded)
+      const replica = this.dependencies.sources.choose(this.shard, 0, excluded)
       if (replica === undefined) return 0
       const read = yield* this.read(replica, { part: 'position', index: 0 })
       if ('value' in read)

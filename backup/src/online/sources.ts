@@ -10,8 +10,8 @@ import type { BackupReadRequest } from '@quorate/protocol/private'
 import { committedIn, type ListedReplica, type Listing } from './listing.ts'
 import { type BackupRun, giveUpMs, incomplete } from './run.ts'
 
-/** The number of reads of data that one node serves at a time. A second one hides the round trip. */
-const readsPerNodeMax = 2
+/** The number of reads of data that one node usually serves at a time. A second one hides the round trip. */
+export const readsPerNodeMax = 2
 /** A follower that is more entries behind is asked only after the leader, because its log start may be old. */
 const lagMax = 1024
 /** How long a node is left alone after it has said that repairs go first. */
@@ -33,6 +33,8 @@ interface NodeReads {
 export class Sources {
   /** The bytes of states and entries that have arrived. */
   readBytes = 0
+  /** The number of reads that one node may have in flight. */
+  readsPerNode: number = readsPerNodeMax
   readonly #run: BackupRun
   readonly #bytesPerMs: number
   readonly #nodes = new Map<string, NodeReads>()
@@ -60,14 +62,18 @@ export class Sources {
     return [...this.#unreachable.values(), ...this.#listing.failures][0]
   }
 
-  /** Returns the best replica of a log whose node is not in `excluded`, or undefined if none is left. */
-  choose(shard: ShardId, excluded: ReadonlySet<string>): ListedReplica | undefined {
+  /** Returns the best replica for a read up to `lastIndex` whose node is not in `excluded`, or undefined if none is left. */
+  choose(
+    shard: ShardId,
+    lastIndex: number,
+    excluded: ReadonlySet<string>,
+  ): ListedReplica | undefined {
     const log = this.#listing.logs.get(shardKey(shard))
     if (log === undefined) return undefined
     const committed = committedIn(log)
     const nowMs = this.#run.monotonicMs()
     const rank = ({ isLeader, commitIndex }: ListedReplica): number =>
-      isLeader ? 1 : committed - commitIndex > lagMax ? 2 : 0
+      isLeader ? 2 : committed - commitIndex > lagMax ? 3 : commitIndex < lastIndex ? 1 : 0
     const waitMs = ({ node }: ListedReplica): number =>
       Math.max(0, this.#readsOf(node).notBeforeMs - nowMs)
     const load = ({ node }: ListedReplica): number =>
@@ -106,7 +112,7 @@ export class Sources {
   }
 
   #startDue(reads: NodeReads): void {
-    while (reads.waiting.length > 0 && reads.inFlight < readsPerNodeMax && !reads.isTimerSet) {
+    while (reads.waiting.length > 0 && reads.inFlight < this.readsPerNode && !reads.isTimerSet) {
       const waitMs = reads.notBeforeMs - this.#run.monotonicMs()
       if (waitMs <= 0) {
         reads.inFlight += 1

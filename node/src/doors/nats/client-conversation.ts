@@ -54,7 +54,7 @@ const spaceOrControl = /[\s\p{Cc}]/u
 /** Matches subjects that no subscription can match: those with an empty token, whitespace or a control character. */
 const unheard = /[\s\p{Cc}]|^\.|\.\.|\.$/u
 
-const fetchSubject = apiSubject('fetch')
+const readSubjects: readonly string[] = [apiSubject('fetch'), apiSubject('backup-read')]
 
 export class ClientConversation {
   readonly #context: DoorContext
@@ -329,13 +329,14 @@ export class ClientConversation {
   }
 
   /**
-   * Replaces a large reply to `fetch` with a retriable error if much data is already queued. A client that reads many
-   * partitions could otherwise exceed its backlog, however fast it reads.
+   * Replaces a large reply to `fetch` or `backup-read` with a retriable error if much data is already queued. A client that
+   * reads many partitions could otherwise exceed its backlog, however fast it reads.
    */
   #withinBacklog(subject: string, answer: WireReply): WireReply {
     const { byteLength } = answer.payload
     const queuedBytes = this.backlogBytes
-    if (byteLength <= maxFrameBytes || queuedBytes === 0 || subject !== fetchSubject) return answer
+    if (byteLength <= maxFrameBytes || queuedBytes === 0) return answer
+    if (!readSubjects.includes(subject)) return answer
     if (queuedBytes + byteLength <= this.#context.limits.backlogBytesMax / 2) return answer
     const detail = 'the connection is still sending other large records'
     return errorReply(new QuorateError('QUORATE_OVERLOADED', detail))
