@@ -24,7 +24,7 @@ export interface SenderPair {
   readonly load: string
   readonly without: Turn
   readonly during: Turn
-  /** The age of the newest restore point at the end of the turn, which shows whether the backup has kept up. */
+  /** The age of the newest restore point at the end of `during`, which shows whether the backup has kept up. */
   readonly endAgeMs: number
 }
 
@@ -92,7 +92,7 @@ export function senderTable(pairs: readonly SenderPair[]): ReportTable {
       ]
     }
     const endAgeMs = Math.max(...own.map((pair) => pair.endAgeMs))
-    const failed = own.reduce((sum, { during }) => sum + during.failed, 0)
+    const failed = own.reduce((sum, { during, without }) => sum + during.failed + without.failed, 0)
     return [
       row('sends/s', ({ perSecond }) => perSecond, thousands),
       row('p50 in ms', ({ p50Ms }) => p50Ms, rounded),
@@ -103,7 +103,7 @@ export function senderTable(pairs: readonly SenderPair[]): ReportTable {
         rounded,
       ),
       [
-        `${load}: age of the newest point after a turn, maximum in s`,
+        `${load}: age of the newest point after an interval, maximum in s`,
         '',
         rounded(endAgeMs / 1000, 1),
         '',
@@ -116,6 +116,6 @@ export function senderTable(pairs: readonly SenderPair[]): ReportTable {
     title: 'Sends without and with a continuous backup',
     columns: ['measure', 'without', 'with', 'ratio', '95% interval'],
     rows,
-    note: 'The goals are a p50 ratio of at most 1.05 at half of the highest rate, and a ratio of at least 0.80 for the highest rate. If the newest point is much older than 7 s after a turn, the backup had fallen behind, and the ratios understate its cost. The interval needs at least six rounds.',
+    note: 'The goals are a p50 ratio of at most 1.05 at half of the highest rate, and a ratio of at least 0.80 for the highest rate. If the newest point is much older than 7 s after an interval, the backup had fallen behind, and the ratios understate its cost. The confidence interval needs at least six pairs.',
   }
 }

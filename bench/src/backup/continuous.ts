@@ -1,5 +1,5 @@
 // Measures a continuous backup to a bucket, with 100 busy partitions. Long turns give the age of the newest restore point,
-// the uploads and the memory. Short turns with and without the backup then alternate, to show what it costs senders.
+// the uploads and the memory. In further turns, the backup is paused again and again, to show what it costs senders.
 //
 // The command and the S3 server belong on other machines. Their files are therefore kept in memory, away from the nodes'
 // disk, and they run on cores that the nodes and the producer do not use. A low priority would not be enough, because any
@@ -20,21 +20,22 @@ import {
   RunningBackup,
   type StoredJournalObject,
 } from './running-backup.ts'
-import { type Turn, type TurnTarget, turn } from './turn.ts'
+import { type Measure, type TurnTarget, turn, whileSending } from './turn.ts'
 
 export interface ContinuousBenchOptions {
-  /** The number of pairs of turns at half of the highest rate. There are a third as many at the highest rate. */
+  /** The number of turns with pairs of intervals at half of the highest rate. There are a third as many at the highest rate. */
   readonly rounds: number
   readonly warmUpSeconds: number
   readonly sharesCores?: boolean
   /** The default is 90 seconds. */
   readonly longTurnSeconds?: number | undefined
+  /** The number of pairs in each turn at half of the highest rate. The default is 8. */
+  readonly pairsPerTurn?: number | undefined
 }
 
 const partitions = 100
 const unpaced = Number.POSITIVE_INFINITY
-/** A short turn measures two intervals. */
-const turnMs = 2 * everySeconds * 1000
+const catchUpMsMax = 30_000
 /** The command plans each round from the one before it, so it needs up to two rounds to adapt to a new load. */
 const leadInMs = 2 * everySeconds * 1000
 /** The point of the second round stays the newest for one more interval. */
@@ -84,7 +85,7 @@ export async function continuousBackup(options: ContinuousBenchOptions): Promise
 async function measured(
   target: TurnTarget,
   to: BenchBucket,
-  { rounds, warmUpSeconds, longTurnSeconds = 90 }: ContinuousBenchOptions,
+  { rounds, warmUpSeconds, longTurnSeconds = 90, pairsPerTurn = 8 }: ContinuousBenchOptions,
 ): Promise<{ longTurns: LongTurn[]; senderPairs: SenderPair[] }> {
   // The nodes compile their code on the cores that they also need for the sends, so they warm up slowly.
   const leadIn = { leadInMs: warmUpSeconds * 3000 }
@@ -96,16 +97,23 @@ async function measured(
     longTurns.push(await takeLongTurn(target, own, highest / divisor, longTurnSeconds))
   }
   const senderPairs: SenderPair[] = []
-  const takePairs = async (load: string, perSecond: number, count: number): Promise<void> => {
-    for (let round = 0; round < count; round += 1) {
-      const pair = await takePair(target, to, perSecond, round % 2 === 0)
-      const { without, during } = pair
-      process.stderr.write(`${load}: p50 ${without.p50Ms} ms, and ${during.p50Ms} with a backup\n`)
-      senderPairs.push({ load, ...pair })
+  const loads = [
+    { load: 'As fast as possible', perSecond: unpaced, turns: rounds / 3, count: 2 },
+    {
+      load: 'Half of the highest rate',
+      perSecond: highest / 2,
+      turns: rounds,
+      count: pairsPerTurn,
+    },
+  ]
+  for (const { load, perSecond, turns, count } of loads) {
+    for (let round = 0; round < turns; round += 1) {
+      const pairs = await takePairs(target, to, perSecond, count)
+      const medians = pairs.map(({ during, without }) => `${during.p50Ms}/${without.p50Ms}`)
+      process.stderr.write(`${load}: p50 in ms with/without a backup: ${medians.join(', ')}\n`)
+      senderPairs.push(...pairs.map((pair) => ({ load, ...pair })))
     }
   }
-  await takePairs('As fast as possible', unpaced, rounds / 3)
-  await takePairs('Half of the highest rate', highest / 2, rounds)
   return { longTurns, senderPairs }
 }
 
@@ -166,7 +174,7 @@ function ageAt(objects: readonly StoredJournalObject[], startMs: number, atMs: n
 
 /**
  * Uses and frees as much memory as a turn needs. A virtual machine can return unused memory to its host, and the next
- * use then costs about three times as much CPU time. Turns with a backup need more memory, so only they would pay that.
+ * use then costs about three times as much CPU time. A backup needs more memory, so it would mostly pay that.
  */
 async function touchMemory({ temporaryFolder }: BenchBucket): Promise<void> {
   const [path, block] = [`${temporaryFolder}/touched`, new Uint8Array(8 * 1024 ** 2)]
@@ -174,34 +182,47 @@ async function touchMemory({ temporaryFolder }: BenchBucket): Promise<void> {
   rmSync(path)
 }
 
-async function takePair(
+/**
+ * Measures `count` pairs of intervals during one load: one with the backup, and directly afterwards one in which it is
+ * paused. The speed of a shared machine changes too much to compare periods that are further apart.
+ */
+async function takePairs(
   target: TurnTarget,
   to: BenchBucket,
   perSecond: number,
-  isBackupFirst: boolean,
-): Promise<Omit<SenderPair, 'load'>> {
-  const alone = async (): Promise<Turn> => {
-    await touchMemory(to)
-    return turn(target, perSecond, () => sleep(turnMs), { leadInMs })
-  }
-  const before = isBackupFirst ? undefined : await alone()
-  // Each turn has a new topic and a new command, so that the backup has nothing to catch up on.
-  let backup: RunningBackup | undefined
-  let [startedMs, endAgeMs] = [0, 0]
+  count: number,
+): Promise<Omit<SenderPair, 'load'>[]> {
   await touchMemory(to)
-  const during = await turn(target, perSecond, () => sleep(turnMs), {
-    leadInMs,
-    async prepare() {
-      backup = await RunningBackup.start(target.cluster, to)
-      startedMs = Date.now()
-    },
-    async finish() {
+  const backup = await RunningBackup.start(target.cluster, to)
+  const interval = (): Promise<void> => sleep(everySeconds * 1000)
+  const measurePairs = async (measure: Measure): Promise<Omit<SenderPair, 'load'>[]> => {
+    const pairs: Omit<SenderPair, 'load'>[] = []
+    while (pairs.length < count) {
+      await awaitSteadyRounds(to)
+      const during = await measure(interval)
       const endMs = Date.now()
-      await sleep(settleMs)
-      endAgeMs = ageAt(journalObjects(to), startedMs, endMs)
-      await backup?.kill()
-      await to.store.removeAll()
-    },
-  })
-  return { without: before ?? (await alone()), during, endAgeMs }
+      const without = await backup.whilePaused(() => measure(interval))
+      pairs.push({ during, without, endAgeMs: ageAt(journalObjects(to), 0, endMs) })
+    }
+    return pairs
+  }
+  const finish = async (): Promise<void> => {
+    await backup.kill()
+    await to.store.removeAll()
+  }
+  return whileSending(target, perSecond, measurePairs, { leadInMs, finish })
+}
+
+/**
+ * Waits until two new points are only one interval apart, so that the command has caught up and adapted to the load. It
+ * gives up after `catchUpMsMax`, and the age of the newest point then shows that the backup is behind.
+ */
+async function awaitSteadyRounds(to: BenchBucket): Promise<void> {
+  const sinceMs = Date.now()
+  while (Date.now() - sinceMs < catchUpMsMax) {
+    await sleep(250)
+    const points = journalObjects(to).filter(({ isPoint, timeMs }) => isPoint && timeMs >= sinceMs)
+    const [previous, last] = points.slice(-2)
+    if (previous && last && last.timeMs - previous.timeMs <= 1100 * everySeconds) return
+  }
 }

@@ -75,6 +75,17 @@ export class RunningBackup {
     if (!this.isRunning) throw new Error(`The continuous backup has ended:\n${this.log}`)
   }
 
+  /** Runs `work` while the command is paused. */
+  async whilePaused<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.checkRunning()
+    process.kill(-this.pid, 'SIGSTOP')
+    try {
+      return await work()
+    } finally {
+      process.kill(-this.pid, 'SIGCONT')
+    }
+  }
+
   /** Kills the command and its child. A last restore point would only take time. */
   async kill(): Promise<void> {
     this.checkRunning()

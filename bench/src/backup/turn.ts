@@ -14,6 +14,7 @@ export interface TurnTarget {
 export interface Turn {
   readonly seconds: number
   readonly perSecond: number
+  /** The sends that have failed since the previous measurement. */
   readonly failed: number
   readonly p50Ms: number
   readonly p99Ms: number
@@ -34,13 +35,26 @@ interface TurnOptions {
   finish?(): Promise<unknown>
 }
 
+/** Measures the sends that are acknowledged while `work` runs. Only one measurement can run at a time. */
+export type Measure = (work: () => Promise<unknown>) => Promise<Turn>
+
 /** Sends to a new topic for as long as `work` takes. Only sends that are acknowledged in that time count. */
-export async function turn(
-  { cluster, client, partitions }: TurnTarget,
+export function turn(
+  target: TurnTarget,
   perSecond: number,
   work: () => Promise<unknown>,
-  { prepare, leadInMs = 0, finish }: TurnOptions = {},
+  options: TurnOptions = {},
 ): Promise<Turn> {
+  return whileSending(target, perSecond, (measure) => measure(work), options)
+}
+
+/** Sends to a new topic for as long as `use` takes, which may measure several periods. */
+export async function whileSending<Result>(
+  { cluster, client, partitions }: TurnTarget,
+  perSecond: number,
+  use: (measure: Measure) => Promise<Result>,
+  { prepare, leadInMs = 0, finish }: TurnOptions,
+): Promise<Result> {
   await client.admin.createTopic(loadTopic.name, { partitions, replicas: 3 })
   const producer = client.producer()
   await Promise.all(
@@ -68,22 +82,29 @@ export async function turn(
       )
     }
   }
-  const timer = setInterval(sendDue, 1)
-  await sleep(leadInMs)
-  latencies.reset()
-  const [startMs, before] = [performance.now(), acknowledged]
-  const usedTime = processorTime(cluster.nodes)
-  try {
+  let reportedFailures = 0
+  const measure: Measure = async (work) => {
+    latencies.reset()
+    const [startMs, before, failedBefore] = [performance.now(), acknowledged, reportedFailures]
+    const usedTime = processorTime(cluster.nodes)
     await work()
+    const seconds = (performance.now() - startMs) / 1000
+    const { p50Ms, p99Ms } = percentiles(latencies)
+    const nodeCores = usedTime().nodesSeconds / seconds
+    const rate = (acknowledged - before) / seconds
+    reportedFailures = failed
+    return { seconds, perSecond: rate, failed: failed - failedBefore, p50Ms, p99Ms, nodeCores }
+  }
+  const timer = setInterval(sendDue, 1)
+  let result: Result
+  try {
+    await sleep(leadInMs)
+    result = await use(measure)
   } finally {
     clearInterval(timer)
   }
-  const seconds = (performance.now() - startMs) / 1000
-  const rate = (acknowledged - before) / seconds
-  const { p50Ms, p99Ms } = percentiles(latencies)
-  const nodeCores = usedTime().nodesSeconds / seconds
   await producer.close()
   await finish?.()
   await client.admin.deleteTopic(loadTopic.name)
-  return { seconds, perSecond: rate, failed, p50Ms, p99Ms, nodeCores }
+  return result
 }

@@ -6,7 +6,8 @@ import type { LongTurn, SenderPair } from '../../../src/backup/continuous-tables
 test.skipIf(!areS3ServersInstalled())(
   'the benchmark of a continuous backup sees its restore points, and no send fails',
   async () => {
-    const { raw } = await continuousBackup({ rounds: 1, warmUpSeconds: 1, longTurnSeconds: 25 })
+    const lengths = { rounds: 1, warmUpSeconds: 1, longTurnSeconds: 25, pairsPerTurn: 2 }
+    const { raw } = await continuousBackup(lengths)
     const { longTurns, senderPairs } = raw as { longTurns: LongTurn[]; senderPairs: SenderPair[] }
     for (const { objectTimesMs, peakBytes, fullBackup } of longTurns) {
       expect(objectTimesMs.length).toBeGreaterThan(0)
@@ -17,7 +18,7 @@ test.skipIf(!areS3ServersInstalled())(
       ...longTurns.map(({ sends }) => sends),
       ...senderPairs.map(({ during }) => during),
     ]
-    expect(turns.map(({ failed }) => failed)).toEqual([0, 0, 0, 0])
+    expect(turns.map(({ failed }) => failed)).toEqual([0, 0, 0, 0, 0, 0])
   },
-  300_000,
+  480_000,
 )
