@@ -124,3 +124,38 @@ test('a cluster that has become quiet is no longer listed between the cuts', () 
   journal.stop()
   expect(requests('backup-logs')).toBe(0)
 })
+
+/** Adds records to 60 partitions while the journal waits for its cut, and returns how many reads it then sends at once. */
+function readsAtOnce(journal: TestJournal, sizesBytes: readonly number[]): number {
+  let count = 0
+  gate.isHeld = ({ verb }) => verb === 'backup-cut'
+  gate.at(cluster, () => {
+    for (let partition = 0; partition < 60; partition += 1) {
+      for (const sizeBytes of sizesBytes)
+        client.produce('wide', 'x'.repeat(sizeBytes), { 'q-partition': `${partition}` })
+    }
+    gate.seen.length = 0
+  })
+  gate.isHeld = ({ verb }) => verb === 'backup-read'
+  gate.at(cluster, () => {
+    cluster.pass(500)
+    count = requests('backup-read')
+  })
+  journal.nextPoint()
+  return count
+}
+
+test.each([
+  ['a sixteenth of an object', { objectBytesMax: 16 * 128 * kib }],
+  ['one second of the rate limit', { bytesPerSecond: 128 * kib }],
+])('a copy sends many reads at once, unless it exceeds %s', (_limit, options) => {
+  client.create('wide', { partitions: 60 })
+  const journal = startJournal(cluster, { around: gate.around, everyMs: 5000, ...options })
+  journal.nextPoint()
+  // The first copy shows the journal how large the entries are.
+  expect(readsAtOnce(journal, [kib])).toBe(2)
+  expect(readsAtOnce(journal, [kib])).toBe(48)
+  expect(readsAtOnce(journal, [kib, kib, kib, kib])).toBe(2)
+  journal.finish()
+  verifiedPoint(cluster, journal)
+})

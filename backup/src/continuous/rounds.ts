@@ -70,7 +70,7 @@ export class Rounds {
   #passEveryMs = Number.POSITIVE_INFINITY
   /** The monotonic time at which the last pass or cut began. */
   #passAtMs = 0
-  /** The average size of the entries of the last copy that read any. */
+  /** The average size of the entries in the last copy of several logs. The metadata is copied alone, and does not count. */
   #entryBytes = Number.POSITIVE_INFINITY
   /** True while a restore point is being stored. */
   #isStoringPoint = false

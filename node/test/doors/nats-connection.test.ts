@@ -1,4 +1,4 @@
-import { joinChunks, QuorateError } from '@quorate/protocol'
+import { chunksOf, joinChunks, QuorateError } from '@quorate/protocol'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { jsonReply, type WireRequest } from '../../src/doors/nats/wire.ts'
@@ -507,6 +507,21 @@ describe('requests at the NATS door', () => {
     expect(link.paused).toBe(false)
     expect(door.door.requestsInWork).toEqual({ count: 0, bytes: 0 })
   })
+
+  test.each(['fetch', 'backup-read'])(
+    'for %s get a retriable error if a large reply would overfill the connection',
+    (verb) => {
+      const payload = chunksOf(new Uint8Array(2 * 1024 ** 2))
+      const link = new MemoryDoor({ api: (request) => request.respond({ payload }) }).link()
+      link.say('CONNECT {"headers":true,"quorate_level":8}\r\nSUB inbox 1\r\n')
+      const isRefused = (backlogBytes: number): boolean => {
+        link.backlogBytes = backlogBytes
+        link.say(`PUB $Q.1.${verb} inbox 0\r\n\r\n`)
+        return link.heard().includes('q-error: QUORATE_OVERLOADED\r\n')
+      }
+      expect([29, 31].map((mebibytes) => isRefused(mebibytes * 1024 ** 2))).toEqual([false, true])
+    },
+  )
 
   test('above max_payload are read only within the memory for requests, and only from a current client', () => {
     const pending: WireRequest[] = []

@@ -11,6 +11,7 @@ import {
   movePieceBytes,
   movePieceBytesMax,
 } from '../../src/storage/segments/move-pacer.ts'
+import { SegmentMove } from '../../src/storage/segments/segment-move.ts'
 import { smallOptions, TestNode } from './harness.ts'
 
 const kib = 1024
@@ -188,6 +189,74 @@ describe('a large move', () => {
     node.wait((done) => node.storage.close(done))
     expect(node.simulation.nowMs - nowMs).toBeLessThan(30)
     expect(moved(node)).toBe(20)
+  })
+})
+
+describe('the moves of many logs', () => {
+  const keys = Array.from({ length: 20 }, (_, at) => `${at + 1}-0`)
+
+  function commitTo(node: TestNode, key: string, sizeBytes: number): LogEntry[] {
+    const entries = node.append([sizeBytes], 1, key)
+    node.log(key).commit(entries.at(-1)!.index)
+    return entries
+  }
+
+  /** Returns a node whose first WAL file has just become full, and a function that counts the moves that have begun. */
+  function filled(seed: string) {
+    const node = new TestNode(seed, { ...roomy, walFileBytes: 2 * mib }).open().run(100)
+    for (const at of keys.keys()) node.create(at + 1, at + 100)
+    const start = vi.spyOn(SegmentMove.prototype, 'start')
+    onTestFinished(() => start.mockRestore())
+    for (const key of keys) commitTo(node, key, 90 * kib)
+    node.append([300 * kib], 1)
+    expect(node.storage.metrics().walFiles).toBe(2)
+    return { node, begun: () => start.mock.calls.length }
+  }
+
+  test('start one after the other on an idle node', () => {
+    const { node, begun } = filled('spread-idle')
+    node.run(300)
+    expect(begun()).toBeGreaterThanOrEqual(4)
+    expect(begun()).toBeLessThanOrEqual(7)
+    expect(moved(node.run(900))).toBe(20)
+  })
+
+  test('keep in step with a busy WAL, and take the entries that arrive meanwhile', () => {
+    const { node, begun } = filled('spread-busy')
+    node.run(30)
+    const [last, counts] = [keys.at(-1)!, [] as number[]]
+    for (let step = 0; step < 4; step += 1) {
+      commitTo(node, last, 400 * kib)
+      node.run(40)
+      counts.push(begun())
+    }
+    expect(counts).toEqual([5, 10, 14, 19])
+    const hashesBefore = hashes(node.readAll(last))
+    expect(moved(node.run(1000))).toBe(24)
+    expect(hashes(node.crash('power').open().readAll(last))).toEqual(hashesBefore)
+  })
+
+  test('do not delay a shutdown', () => {
+    const { node } = filled('spread-close')
+    const { nowMs } = node.run(100).simulation
+    node.wait((done) => node.storage.close(done))
+    expect(node.simulation.nowMs - nowMs).toBeLessThan(150)
+  })
+
+  test('all start within 5 seconds, however many there are', () => {
+    let nowMs = 0
+    const pacer = new MovePacer({
+      walBytes: () => 0,
+      monotonicMs: () => nowMs,
+      isUrgent: () => false,
+      runAfter(delayMs, run) {
+        nowMs += delayMs
+        run()
+      },
+    })
+    const whenDue = pacer.beginJob(10_000, 64 * mib)
+    for (let move = 0; move < 10_000; move += 1) whenDue(kib, () => {})
+    expect(nowMs).toBe(5000)
   })
 })
 
