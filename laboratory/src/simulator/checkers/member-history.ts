@@ -112,7 +112,7 @@ export class MemberHistory {
       const toMs = Math.min(leftMs, removedMs)
       const earlier = this.incarnations.filter(({ joinMs }) => joinMs <= toMs)
       const rates = new Set(earlier.map(({ version }) => version.rate))
-      return { fromMs: knownMs, toMs, rate: [...rates].reduce((sum, rate) => sum + rate) }
+      return { fromMs: knownMs, toMs, rate: [...rates].reduce((sum, rate) => sum + rate, 0) }
     })
   }
 
