@@ -125,37 +125,39 @@ test('a cluster that has become quiet is no longer listed between the cuts', () 
   expect(requests('backup-logs')).toBe(0)
 })
 
-/** Adds records to 60 partitions while the journal waits for its cut, and returns how many reads it then sends at once. */
-function readsAtOnce(journal: TestJournal, sizesBytes: readonly number[]): number {
+/** Adds a record to each of 60 partitions while the journal waits for a listing, and returns how many reads it then sends at once. */
+function readsAtOnce(sizeBytes: number): number {
   let count = 0
-  gate.isHeld = ({ verb }) => verb === 'backup-cut'
+  gate.isHeld = ({ verb }) => verb === 'backup-logs'
   gate.at(cluster, () => {
-    for (let partition = 0; partition < 60; partition += 1) {
-      for (const sizeBytes of sizesBytes)
-        client.produce('wide', 'x'.repeat(sizeBytes), { 'q-partition': `${partition}` })
-    }
+    fillWide(sizeBytes)
     gate.seen.length = 0
   })
   gate.isHeld = ({ verb }) => verb === 'backup-read'
   gate.at(cluster, () => {
-    cluster.pass(500)
+    cluster.pass(50)
     count = requests('backup-read')
   })
-  journal.nextPoint()
   return count
 }
 
+function fillWide(sizeBytes: number): void {
+  for (let partition = 0; partition < 60; partition += 1)
+    client.produce('wide', 'x'.repeat(sizeBytes), { 'q-partition': `${partition}` })
+}
+
 test.each([
-  ['a sixteenth of an object', { objectBytesMax: 16 * 128 * kib }],
-  ['one second of the rate limit', { bytesPerSecond: 128 * kib }],
-])('a copy sends many reads at once, unless it exceeds %s', (_limit, options) => {
+  ['a sixteenth of an object', { objectBytesMax: 16 * 256 * kib }],
+  ['one second of the rate limit', { objectBytesMax: 16 * 1024 * kib, bytesPerSecond: 256 * kib }],
+])('a pass sends many reads at once, unless its entries exceed %s', (_limit, options) => {
   client.create('wide', { partitions: 60 })
-  const journal = startJournal(cluster, { around: gate.around, everyMs: 5000, ...options })
-  journal.nextPoint()
-  // The first copy shows the journal how large the entries are.
-  expect(readsAtOnce(journal, [kib])).toBe(2)
-  expect(readsAtOnce(journal, [kib])).toBe(48)
-  expect(readsAtOnce(journal, [kib, kib, kib, kib])).toBe(2)
+  const journal = startJournal(cluster, { around: gate.around, everyMs: 20_000, ...options })
+  journal.nextPoint(60_000)
+  // A large round makes the journal divide the next one into passes.
+  const { rounds } = journal
+  fillWide(32 * kib)
+  cluster.until('the round is stored', () => journal.rounds > rounds, 60_000)
+  expect([8 * kib, kib, 8 * kib, kib].map(readsAtOnce)).toEqual([2, 48, 2, 48])
   journal.finish()
   verifiedPoint(cluster, journal)
 })

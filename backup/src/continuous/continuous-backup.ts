@@ -92,7 +92,7 @@ class ContinuousBackup implements RunningJournal {
   /** The monotonic time at which the current round began, or last copied or stored something. */
   #activeAtMs = 0
   #reportedAtMs = Number.NEGATIVE_INFINITY
-  #obstacle = 'the cluster or the backup directory was too slow'
+  #obstacle = 'the copy was too slow; check the cluster, the directory or bucket, and --rate'
 
   constructor(options: ContinuousOptions, done: (outcome: ContinuousOutcome) => void) {
     this.#options = options

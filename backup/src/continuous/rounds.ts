@@ -15,6 +15,7 @@ import { committedInFollowers, type Listing, listLogs } from '../online/listing.
 import { type CopyTarget, copiesMax, LogCopy } from '../online/log-copy.ts'
 import { type BackupRun, incomplete } from '../online/run.ts'
 import { readsPerNodeMax, Sources } from '../online/sources.ts'
+import { EntrySizes } from './entry-sizes.ts'
 import type { ChainEnd, JournalWriter } from './journal-writer.ts'
 
 export interface RoundOptions {
@@ -60,6 +61,7 @@ export class Rounds {
   readonly #run: BackupRun
   readonly #writer: JournalWriter
   readonly #sources: Sources
+  readonly #entrySizes = new EntrySizes()
   /** The logs of the newest stored point. */
   #stored: readonly PointLog[]
   /** The monotonic time after which the listing is too old to be used. */
@@ -70,8 +72,6 @@ export class Rounds {
   #passEveryMs = Number.POSITIVE_INFINITY
   /** The monotonic time at which the last pass or cut began. */
   #passAtMs = 0
-  /** The average size of the entries in the last copy of several logs. The metadata is copied alone, and does not count. */
-  #entryBytes = Number.POSITIVE_INFINITY
   /** True while a restore point is being stored. */
   #isStoringPoint = false
   /** Ends the wait of `#runPasses` for the next pass. */
@@ -94,6 +94,10 @@ export class Rounds {
   /** The monotonic time for the next call of `copyAhead`, or Infinity if the next round needs none. */
   get nextPassMs(): number {
     return this.#passAtMs + this.#passEveryMs
+  }
+
+  get #hasPasses(): boolean {
+    return this.#passEveryMs < Number.POSITIVE_INFINITY
   }
 
   /** Copies what is committed already, unless `mustEnd` returns true first. A log that cannot be read is left for later. */
@@ -126,7 +130,8 @@ export class Rounds {
     yield* sleep(heartbeatMs)
     const { logs: listed } = this.#sources.listing
     const isListed = cut.logs.every(({ shard }) => listed.has(shardKey(shard)))
-    if (!isListed || this.#run.monotonicMs() > this.#listingEndsMs) yield* this.#listAgain()
+    const isOld = this.#hasPasses || this.#run.monotonicMs() > this.#listingEndsMs
+    if (!isListed || isOld) yield* this.#listAgain()
     yield* this.#copyToCut(cut)
     const point = this.#pointOf(cut)
     this.#planPasses(changedLogs)
@@ -180,7 +185,7 @@ export class Rounds {
   /** A full object ends the passes, because only one object is stored at a time. */
   *#runPasses(isLast: () => boolean): Task {
     const mustEnd = (): boolean => !this.#isStoringPoint || this.#writer.isFull || isLast()
-    while (!mustEnd() && this.nextPassMs < Number.POSITIVE_INFINITY) {
+    while (!mustEnd() && this.#hasPasses) {
       const delayMs = Math.max(0, Math.ceil(this.nextPassMs - this.#run.monotonicMs()))
       yield* waitFor((resume) => {
         this.#wake = resume
@@ -235,8 +240,7 @@ export class Rounds {
       () => writer.isFull || mustEnd(),
       this.#progressOf(entriesLeft),
     )
-    const [totalEntries, beforeBytes] = [entriesLeft(), this.#sources.readBytes]
-    const isBurst = totalEntries * this.#entryBytes <= this.#burstBytesMax
+    const isBurst = this.#isBurst(targets)
     this.#sources.readsPerNode = isBurst ? burst.readsPerNode : readsPerNodeMax
     while (entriesLeft() > 0 && !mustEnd()) {
       const queue = targets
@@ -252,15 +256,17 @@ export class Rounds {
       }
       if (!writer.isFull) break
     }
-    const copiedEntries = totalEntries - entriesLeft()
-    if (copiedEntries > 0 && targets.length > 1)
-      this.#entryBytes = (this.#sources.readBytes - beforeBytes) / copiedEntries
     return entriesLeft() === 0 ? undefined : attempt.obstacle
   }
 
-  get #burstBytesMax(): number {
+  /** Returns true if a copy is expected to be small. Only passes list the logs often enough to tell. */
+  #isBurst(targets: readonly CopyTarget[]): boolean {
+    if (!this.#hasPasses) return false
+    let bytes = 0
+    for (const { shard, index } of targets)
+      bytes += Math.max(0, index - this.#writer.log(shard).last.index) * this.#entrySizes.of(shard)
     const ofRate = (this.#options.bytesPerSecond * burst.rateMs) / 1000
-    return Math.min(this.#writer.objectBytesMax * burst.share, ofRate)
+    return bytes <= Math.min(this.#writer.objectBytesMax * burst.share, ofRate)
   }
 
   *#copyFrom(queue: Iterable<CopyTarget>, attempt: CopyAttempt): Task {
@@ -304,6 +310,7 @@ export class Rounds {
     const listing = yield* listLogs(this.#run)
     if (listing.clusterId !== this.#sources.listing.clusterId)
       throw new QuorateError('QUORATE_WRONG_CLUSTER', 'another cluster has replaced the old one')
+    this.#entrySizes.update(this.#sources.listing, listing)
     this.#sources.listing = listing
     this.#listingEndsMs = this.#run.monotonicMs() + listingMs
   }

@@ -93,11 +93,14 @@ export function committedInFollowers(log: ListedLog): number {
   return committedIn(followers.length === 0 ? log : { ...log, replicas: followers })
 }
 
-/** Returns the size of all logs, counting the largest replica of each. */
+/** Returns the size of a log's largest replica. */
+export function sizeOfLog({ replicas }: ListedLog): number {
+  return Math.max(...replicas.map(({ sizeBytes }) => sizeBytes))
+}
+
+/** Returns the size of all logs. */
 export function listedBytes({ logs }: Listing): number {
   let bytes = 0
-  for (const { replicas } of logs.values()) {
-    bytes += Math.max(...replicas.map(({ sizeBytes }) => sizeBytes))
-  }
+  for (const log of logs.values()) bytes += sizeOfLog(log)
   return bytes
 }
