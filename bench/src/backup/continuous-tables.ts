@@ -3,6 +3,7 @@ import { filesOfRun } from '@quorate/backup/files/file-sizes'
 import type { ReportTable } from '../report.ts'
 import { median, medianInterval, rounded, thousands } from '../statistics.ts'
 import { everySeconds } from './running-backup.ts'
+import type { IntervalPair } from './sender-pairs.ts'
 import type { Turn } from './turn.ts'
 
 export interface LongTurn {
@@ -20,12 +21,8 @@ export interface LongTurn {
   readonly log: string
 }
 
-export interface SenderPair {
+export interface SenderPair extends IntervalPair {
   readonly load: string
-  readonly without: Turn
-  readonly during: Turn
-  /** The age of the newest restore point at the end of `during`, which shows whether the backup has kept up. */
-  readonly endAgeMs: number
 }
 
 const dayMs = 86_400_000
@@ -91,7 +88,9 @@ export function senderTable(pairs: readonly SenderPair[]): ReportTable {
         interval?.join(' to ') ?? '–',
       ]
     }
-    const endAgeMs = Math.max(...own.map((pair) => pair.endAgeMs))
+    const endAgesMs = own.flatMap(({ endAgeMs }) => endAgeMs ?? [])
+    const ageName = `${load}: age of the newest point after an interval, maximum in s`
+    const ageRow = [ageName, '', rounded(Math.max(...endAgesMs) / 1000, 1), '', '']
     const failed = own.reduce((sum, { during, without }) => sum + during.failed + without.failed, 0)
     return [
       row('sends/s', ({ perSecond }) => perSecond, thousands),
@@ -102,13 +101,7 @@ export function senderTable(pairs: readonly SenderPair[]): ReportTable {
         (turn) => (1e6 * turn.nodeCores) / turn.perSecond,
         rounded,
       ),
-      [
-        `${load}: age of the newest point after an interval, maximum in s`,
-        '',
-        rounded(endAgeMs / 1000, 1),
-        '',
-        '',
-      ],
+      ...(endAgesMs.length === 0 ? [] : [ageRow]),
       [`${load}: failed sends`, '', `${failed}`, '', ''],
     ]
   })
@@ -116,6 +109,6 @@ export function senderTable(pairs: readonly SenderPair[]): ReportTable {
     title: 'Sends without and with a continuous backup',
     columns: ['measure', 'without', 'with', 'ratio', '95% interval'],
     rows,
-    note: 'The goals are a p50 ratio of at most 1.05 at half of the highest rate, and a ratio of at least 0.80 for the highest rate. If the newest point is much older than 7 s after an interval, the backup had fallen behind, and the ratios understate its cost. The confidence interval needs at least six pairs.',
+    note: 'The goals are a p50 ratio of at most 1.05 at half of the highest rate, and a ratio of at least 0.80 for the highest rate. If the newest point is much older than 7 s after an interval, the backup had fallen behind, and the ratios understate its cost. The baseline program only copies as many bytes and uploads them, so it shows what this machine allows. The confidence interval needs at least six pairs.',
   }
 }

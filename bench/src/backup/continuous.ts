@@ -5,7 +5,6 @@
 // disk, and they run on cores that the nodes and the producer do not use. A low priority would not be enough, because any
 // work on the nodes' cores delays sends. With `sharesCores`, all processes use all cores.
 import { mkdtempSync, rmSync } from 'node:fs'
-import { appendFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { areS3ServersInstalled, PlannedCluster, startS3Server } from '@quorate/cluster-tests'
 import { allowedCores, confineTo, cpuSeconds, peaksWithChildren } from '../process-usage.ts'
@@ -14,13 +13,15 @@ import { thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
 import { type LongTurn, longTurnTable, type SenderPair, senderTable } from './continuous-tables.ts'
 import {
+  ageAt,
   type BenchBucket,
   everySeconds,
   journalObjects,
   RunningBackup,
   type StoredJournalObject,
 } from './running-backup.ts'
-import { type Measure, type TurnTarget, turn, whileSending } from './turn.ts'
+import { backupPairs, baselinePairs, type IntervalPair } from './sender-pairs.ts'
+import { type TurnTarget, turn } from './turn.ts'
 
 export interface ContinuousBenchOptions {
   /** The number of turns with pairs of intervals at half of the highest rate. There are a third as many at the highest rate. */
@@ -35,14 +36,12 @@ export interface ContinuousBenchOptions {
 
 const partitions = 100
 const unpaced = Number.POSITIVE_INFINITY
-const catchUpMsMax = 30_000
 /** The command plans each round from the one before it, so it needs up to two rounds to adapt to a new load. */
 const leadInMs = 2 * everySeconds * 1000
 /** The point of the second round stays the newest for one more interval. */
 const firstAgesEndMs = leadInMs + everySeconds * 1000
 const sampleEveryMs = 10
 const settleMs = 1000
-const touchedBytes = 7 * 1024 ** 3
 
 export async function continuousBackup(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
   if (!areS3ServersInstalled())
@@ -97,22 +96,16 @@ async function measured(
     longTurns.push(await takeLongTurn(target, own, highest / divisor, longTurnSeconds))
   }
   const senderPairs: SenderPair[] = []
-  const loads = [
-    { load: 'As fast as possible', perSecond: unpaced, turns: rounds / 3, count: 2 },
-    {
-      load: 'Half of the highest rate',
-      perSecond: highest / 2,
-      turns: rounds,
-      count: pairsPerTurn,
-    },
-  ]
-  for (const { load, perSecond, turns, count } of loads) {
-    for (let round = 0; round < turns; round += 1) {
-      const pairs = await takePairs(target, to, perSecond, count)
-      const medians = pairs.map(({ during, without }) => `${during.p50Ms}/${without.p50Ms}`)
-      process.stderr.write(`${load}: p50 in ms with/without a backup: ${medians.join(', ')}\n`)
-      senderPairs.push(...pairs.map((pair) => ({ load, ...pair })))
-    }
+  const add = (load: string, pairs: readonly IntervalPair[]): void => {
+    const medians = pairs.map(({ during, without }) => `${during.p50Ms}/${without.p50Ms}`)
+    process.stderr.write(`${load}: p50 in ms, with/without: ${medians.join(', ')}\n`)
+    senderPairs.push(...pairs.map((pair) => ({ load, ...pair })))
+  }
+  for (let round = 0; round < rounds / 3; round += 1)
+    add('As fast as possible', await backupPairs(target, to, unpaced, 2))
+  for (let round = 0; round < rounds; round += 1) {
+    add('Half of the highest rate', await backupPairs(target, to, highest / 2, pairsPerTurn))
+    add('Half, baseline program', await baselinePairs(target, to, highest / 2, pairsPerTurn))
   }
   return { longTurns, senderPairs }
 }
@@ -163,66 +156,5 @@ async function takeLongTurn(
     commandSeconds,
     fullBackup,
     log: backup.log,
-  }
-}
-
-/** Returns the age of the newest point that was stored at `atMs`. A backup is up to date at `startMs`. */
-function ageAt(objects: readonly StoredJournalObject[], startMs: number, atMs: number): number {
-  const stored = objects.filter(({ isPoint, storedMs }) => isPoint && storedMs <= atMs)
-  return atMs - Math.max(startMs, ...stored.map(({ timeMs }) => timeMs))
-}
-
-/**
- * Uses and frees as much memory as a turn needs. A virtual machine can return unused memory to its host, and the next
- * use then costs about three times as much CPU time. A backup needs more memory, so it would mostly pay that.
- */
-async function touchMemory({ temporaryFolder }: BenchBucket): Promise<void> {
-  const [path, block] = [`${temporaryFolder}/touched`, new Uint8Array(8 * 1024 ** 2)]
-  for (let bytes = 0; bytes < touchedBytes; bytes += block.byteLength) await appendFile(path, block)
-  rmSync(path)
-}
-
-/**
- * Measures `count` pairs of intervals during one load: one with the backup, and directly afterwards one in which it is
- * paused. The speed of a shared machine changes too much to compare periods that are further apart.
- */
-async function takePairs(
-  target: TurnTarget,
-  to: BenchBucket,
-  perSecond: number,
-  count: number,
-): Promise<Omit<SenderPair, 'load'>[]> {
-  await touchMemory(to)
-  const backup = await RunningBackup.start(target.cluster, to)
-  const interval = (): Promise<void> => sleep(everySeconds * 1000)
-  const measurePairs = async (measure: Measure): Promise<Omit<SenderPair, 'load'>[]> => {
-    const pairs: Omit<SenderPair, 'load'>[] = []
-    while (pairs.length < count) {
-      await awaitSteadyRounds(to)
-      const during = await measure(interval)
-      const endMs = Date.now()
-      const without = await backup.whilePaused(() => measure(interval))
-      pairs.push({ during, without, endAgeMs: ageAt(journalObjects(to), 0, endMs) })
-    }
-    return pairs
-  }
-  const finish = async (): Promise<void> => {
-    await backup.kill()
-    await to.store.removeAll()
-  }
-  return whileSending(target, perSecond, measurePairs, { leadInMs, finish })
-}
-
-/**
- * Waits until two new points are only one interval apart, so that the command has caught up and adapted to the load. It
- * gives up after `catchUpMsMax`, and the age of the newest point then shows that the backup is behind.
- */
-async function awaitSteadyRounds(to: BenchBucket): Promise<void> {
-  const sinceMs = Date.now()
-  while (Date.now() - sinceMs < catchUpMsMax) {
-    await sleep(250)
-    const points = journalObjects(to).filter(({ isPoint, timeMs }) => isPoint && timeMs >= sinceMs)
-    const [previous, last] = points.slice(-2)
-    if (previous && last && last.timeMs - previous.timeMs <= 1100 * everySeconds) return
   }
 }

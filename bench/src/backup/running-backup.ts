@@ -75,17 +75,6 @@ export class RunningBackup {
     if (!this.isRunning) throw new Error(`The continuous backup has ended:\n${this.log}`)
   }
 
-  /** Runs `work` while the command is paused. */
-  async whilePaused<Result>(work: () => Promise<Result>): Promise<Result> {
-    this.checkRunning()
-    process.kill(-this.pid, 'SIGSTOP')
-    try {
-      return await work()
-    } finally {
-      process.kill(-this.pid, 'SIGCONT')
-    }
-  }
-
   /** Kills the command and its child. A last restore point would only take time. */
   async kill(): Promise<void> {
     this.checkRunning()
@@ -113,4 +102,14 @@ export function journalObjects({ store, storeFolder, prefix }: BenchBucket): Sto
       if (stat === undefined || Number.isNaN(timeMs)) return []
       return [{ isPoint: isPointName(name), timeMs, storedMs: stat.ctimeMs }]
     })
+}
+
+/** Returns the age of the newest point that was stored at `atMs`. A backup is up to date at `startMs`. */
+export function ageAt(
+  objects: readonly StoredJournalObject[],
+  startMs: number,
+  atMs: number,
+): number {
+  const stored = objects.filter(({ isPoint, storedMs }) => isPoint && storedMs <= atMs)
+  return atMs - Math.max(startMs, ...stored.map(({ timeMs }) => timeMs))
 }

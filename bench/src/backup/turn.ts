@@ -22,7 +22,8 @@ export interface Turn {
   readonly nodeCores: number
 }
 
-const value = new Uint8Array(1024).fill(0x78)
+export const recordBytes = 1024
+const value = new Uint8Array(recordBytes).fill(0x78)
 const inFlightMax = 2000
 const loadTopic = topic('load', { codec: 'bytes' })
 

@@ -1,0 +1,113 @@
+// Measures what a continuous backup, or its baseline program, costs senders. Each pair has one interval in which it
+// runs, and directly afterwards one in which it is paused. The speed of a shared machine changes too much to compare
+// periods that are further apart.
+import { rmSync } from 'node:fs'
+import { appendFile } from 'node:fs/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { signalAll } from '../process-usage.ts'
+import {
+  ageAt,
+  type BenchBucket,
+  everySeconds,
+  journalObjects,
+  RunningBackup,
+} from './running-backup.ts'
+import { startBaseline } from './running-baseline.ts'
+import { type Measure, recordBytes, type Turn, type TurnTarget, whileSending } from './turn.ts'
+
+export interface IntervalPair {
+  readonly during: Turn
+  readonly without: Turn
+  /** The age of the newest restore point at the end of `during`, which shows whether a backup has kept up. */
+  readonly endAgeMs?: number
+}
+
+const intervalMs = everySeconds * 1000
+const catchUpMsMax = 30_000
+const touchedBytes = 7 * 1024 ** 3
+
+export async function backupPairs(
+  target: TurnTarget,
+  to: BenchBucket,
+  perSecond: number,
+  count: number,
+): Promise<IntervalPair[]> {
+  await touchMemory(to)
+  const backup = await RunningBackup.start(target.cluster, to)
+  const measurePairs = async (measure: Measure): Promise<IntervalPair[]> => {
+    const pairs: IntervalPair[] = []
+    while (pairs.length < count) {
+      await awaitSteadyRounds(to)
+      const endMs = Date.now() + intervalMs
+      const pair = await measurePair(measure, [backup.pid])
+      pairs.push({ ...pair, endAgeMs: ageAt(journalObjects(to), 0, endMs) })
+    }
+    return pairs
+  }
+  return whileSending(target, perSecond, measurePairs, {
+    leadInMs: 2 * intervalMs,
+    finish: () => end(backup, to),
+  })
+}
+
+export async function baselinePairs(
+  target: TurnTarget,
+  to: BenchBucket,
+  perSecond: number,
+  count: number,
+): Promise<IntervalPair[]> {
+  await touchMemory(to)
+  const baseline = await startBaseline(to, perSecond * recordBytes)
+  const measurePairs = async (measure: Measure): Promise<IntervalPair[]> => {
+    const pairs: IntervalPair[] = []
+    while (pairs.length < count) {
+      // A pause makes the timers of both processes late, so they fire as soon as it ends. That must not be measured.
+      await sleep(intervalMs / 2)
+      pairs.push(await measurePair(measure, baseline.pids))
+    }
+    return pairs
+  }
+  return whileSending(target, perSecond, measurePairs, {
+    leadInMs: 2 * intervalMs,
+    finish: () => end(baseline, to),
+  })
+}
+
+async function measurePair(measure: Measure, pids: readonly number[]): Promise<IntervalPair> {
+  const during = await measure(() => sleep(intervalMs))
+  signalAll(pids, 'SIGSTOP')
+  try {
+    return { during, without: await measure(() => sleep(intervalMs)) }
+  } finally {
+    signalAll(pids, 'SIGCONT')
+  }
+}
+
+async function end(running: { kill(): Promise<void> }, to: BenchBucket): Promise<void> {
+  await running.kill()
+  await to.store.removeAll()
+}
+
+/**
+ * Uses and frees as much memory as a turn needs. A virtual machine can return unused memory to its host, and the next
+ * use then costs about three times as much CPU time. A backup needs more memory, so it would mostly pay that.
+ */
+async function touchMemory({ temporaryFolder }: BenchBucket): Promise<void> {
+  const [path, block] = [`${temporaryFolder}/touched`, new Uint8Array(8 * 1024 ** 2)]
+  for (let bytes = 0; bytes < touchedBytes; bytes += block.byteLength) await appendFile(path, block)
+  rmSync(path)
+}
+
+/**
+ * Waits until two new points are only one interval apart, so that the command has caught up and adapted to the load. It
+ * gives up after `catchUpMsMax`, and the age of the newest point then shows that the backup is behind.
+ */
+async function awaitSteadyRounds(to: BenchBucket): Promise<void> {
+  const sinceMs = Date.now()
+  while (Date.now() - sinceMs < catchUpMsMax) {
+    await sleep(250)
+    const points = journalObjects(to).filter(({ isPoint, timeMs }) => isPoint && timeMs >= sinceMs)
+    const [previous, last] = points.slice(-2)
+    if (previous && last && last.timeMs - previous.timeMs <= 1100 * everySeconds) return
+  }
+}
