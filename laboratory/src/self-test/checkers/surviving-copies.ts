@@ -4,6 +4,7 @@
 // there. The check runs while the cluster is idle. Each disk with injected damage that is not yet repaired
 // lowers the number of required copies, but one good copy must always remain. Guarantee 2.
 
+import { decodeLogStart } from '@quorate/node/replication/log-start'
 import { EntryType } from '@quorate/node/storage/log/log-entry'
 import { dumpStorage } from '@quorate/node/storage/offline/dump'
 import { decodeBatch, QuorateError } from '@quorate/protocol'
@@ -31,6 +32,8 @@ class Survivors {
   /** How many disks have each record. The key is the unique mark in its value, followed by its position. */
   readonly copies = new Map<string, number>()
   readonly violations: string[] = []
+  /** The entries with which retention has moved a log start, and how many disks have each, by partition and index. */
+  readonly logStarts = new Map<string, { partition: number; offset: number; disks: number }>()
   /** The chain hash of each entry and the first disk that had it, by partition and index. */
   readonly #chains = new Map<string, { readonly chain: string; readonly disk: string }>()
 
@@ -42,6 +45,10 @@ class Survivors {
     else if (known.chain !== text) {
       this.violations.push(`${known.disk} and ${disk} differ at ${place}`)
     }
+    if (type === EntryType.logStart) {
+      const disks = (this.logStarts.get(place)?.disks ?? 0) + 1
+      this.logStarts.set(place, { partition, offset: decodeLogStart(payload).offset, disks })
+    }
     if (type !== EntryType.records) return
     for (const { offset, value } of decodeBatch(payload)) {
       const copy = `${valueMark(decoder.decode(value ?? undefined))} ${partition}@${offset}`
@@ -51,7 +58,7 @@ class Survivors {
 }
 
 export function checkSurvivingCopies(run: SurvivingCopies): string[] {
-  const { acked, starts, disks, folder, topicId, replicas, damaged } = run
+  const { acked, disks, folder, topicId, replicas, damaged } = run
   const survivors = new Survivors()
   /** The disks that are still damaged. */
   const bad = new Set<string>()
@@ -63,6 +70,11 @@ export function checkSurvivingCopies(run: SurvivingCopies): string[] {
   }
   const quorum = Math.floor(replicas / 2) + 1
   const wanted = Math.max(quorum - bad.size, 1)
+  // Retention may have gone on since `run.starts` was fetched.
+  const starts = new Map(run.starts)
+  for (const { partition, offset, disks } of survivors.logStarts.values()) {
+    if (disks >= wanted) starts.set(partition, Math.max(offset, starts.get(partition) ?? 0))
+  }
   for (const { value, partition, offset } of acked) {
     if (offset < 0 || offset < (starts.get(partition) ?? 0)) continue
     const copy = `${valueMark(value)} ${partition}@${offset}`
