@@ -240,7 +240,11 @@ export class BackupWriter implements BackupFolder {
     if (!disk.existsSync(folder)) disk.makeFolderSync(folder)
     // Free the space of unfinished files first, because the disk may be full.
     const temporary = `${folder}/${temporaryName}`
-    for (const name of namesIn(this, temporary)) disk.removeSync(`${temporary}/${name}`)
+    for (const name of namesIn(this, temporary)) {
+      // If this process was paused and has lost the lock, the files belong to the run that has taken it over.
+      this.#checkLock()
+      disk.removeSync(`${temporary}/${name}`)
+    }
     // The catalog must be durable before anything else, because it marks the directory as a backup directory.
     if (catalog === undefined) {
       disk.syncFolderSync(folderOf(folder) || '.')
