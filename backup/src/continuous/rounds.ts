@@ -40,9 +40,9 @@ const heartbeatMs = 100
  */
 const passShare = { wanted: 2 ** -5, perListedLog: 2 ** -16, perChangedLog: 2 ** -12 }
 /**
- * A copy that is expected to be small sends its reads together, which halves their cost for the nodes. It may have this
- * share of a full object, which is 32 MiB, and no more than the rate limit allows in `rateMs`. If the expectation is wrong,
- * the replies of one node still fit into the 64 MiB that it queues for a connection.
+ * A burst is a copy that sends many reads at once, so that each node answers them in one turn of its event loop. A copy
+ * is a burst if its estimated size is at most `share` of a full object, which gives 32 MiB, and at most what the rate
+ * limit allows in `rateMs`. `readsPerNode` replies of 1 MiB fit into the 64 MiB that a node queues for a connection.
  */
 const burst = { share: 2 ** -4, rateMs: 1000, copies: 128, readsPerNode: 48 }
 /** A pass should be smaller if the rate limit would make it last longer than this. */

@@ -62,7 +62,10 @@ export class Sources {
     return [...this.#unreachable.values(), ...this.#listing.failures][0]
   }
 
-  /** Returns the best replica for a read up to `lastIndex` whose node is not in `excluded`, or undefined if none is left. */
+  /**
+   * Returns the replica from which a log should be read, or undefined if none is left. It skips the nodes in `excluded`,
+   * and prefers a follower that is known to have committed `lastIndex`.
+   */
   choose(
     shard: ShardId,
     lastIndex: number,

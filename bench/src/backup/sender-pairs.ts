@@ -34,19 +34,11 @@ export async function backupPairs(
 ): Promise<IntervalPair[]> {
   await touchMemory(to)
   const backup = await RunningBackup.start(target.cluster, to)
-  const measurePairs = async (measure: Measure): Promise<IntervalPair[]> => {
-    const pairs: IntervalPair[] = []
-    while (pairs.length < count) {
-      await awaitSteadyRounds(to)
-      const endMs = Date.now() + intervalMs
-      const pair = await measurePair(measure, [backup.pid])
-      pairs.push({ ...pair, endAgeMs: ageAt(journalObjects(to), 0, endMs) })
-    }
-    return pairs
-  }
-  return whileSending(target, perSecond, measurePairs, {
-    leadInMs: 2 * intervalMs,
-    finish: () => end(backup, to),
+  return takePairs(target, to, perSecond, count, backup, async (measure) => {
+    await awaitSteadyRounds(to)
+    const endMs = Date.now() + intervalMs
+    const pair = await measurePair(measure, [backup.pid])
+    return { ...pair, endAgeMs: ageAt(journalObjects(to), 0, endMs) }
   })
 }
 
@@ -58,19 +50,32 @@ export async function baselinePairs(
 ): Promise<IntervalPair[]> {
   await touchMemory(to)
   const baseline = await startBaseline(to, perSecond * recordBytes)
-  const measurePairs = async (measure: Measure): Promise<IntervalPair[]> => {
+  return takePairs(target, to, perSecond, count, baseline, async (measure) => {
+    // Both processes fire their overdue timers as soon as they are resumed. The measurement begins after that extra work.
+    await sleep(intervalMs / 2)
+    return measurePair(measure, baseline.pids)
+  })
+}
+
+/** Takes `count` pairs during one load. It then kills `running`, and empties the bucket. */
+function takePairs(
+  target: TurnTarget,
+  to: BenchBucket,
+  perSecond: number,
+  count: number,
+  running: { kill(): Promise<void> },
+  takePair: (measure: Measure) => Promise<IntervalPair>,
+): Promise<IntervalPair[]> {
+  const takeAll = async (measure: Measure): Promise<IntervalPair[]> => {
     const pairs: IntervalPair[] = []
-    while (pairs.length < count) {
-      // A pause makes the timers of both processes late, so they fire as soon as it ends. That must not be measured.
-      await sleep(intervalMs / 2)
-      pairs.push(await measurePair(measure, baseline.pids))
-    }
+    while (pairs.length < count) pairs.push(await takePair(measure))
     return pairs
   }
-  return whileSending(target, perSecond, measurePairs, {
-    leadInMs: 2 * intervalMs,
-    finish: () => end(baseline, to),
-  })
+  const finish = async (): Promise<void> => {
+    await running.kill()
+    await to.store.removeAll()
+  }
+  return whileSending(target, perSecond, takeAll, { leadInMs: 2 * intervalMs, finish })
 }
 
 async function measurePair(measure: Measure, pids: readonly number[]): Promise<IntervalPair> {
@@ -81,11 +86,6 @@ async function measurePair(measure: Measure, pids: readonly number[]): Promise<I
   } finally {
     signalAll(pids, 'SIGCONT')
   }
-}
-
-async function end(running: { kill(): Promise<void> }, to: BenchBucket): Promise<void> {
-  await running.kill()
-  await to.store.removeAll()
 }
 
 /**

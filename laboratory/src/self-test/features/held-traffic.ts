@@ -184,7 +184,7 @@ class HeldTraffic implements FeatureHooks {
     const goesTo = (record: HeldSend, log: LogAccount): boolean =>
       record.partition === log.partition &&
       (record.topic === sideTopicName) === (log.topicId !== topic!.id)
-    // The coordinator's records travel with the commit, so they need no room in its table.
+    // Records for the coordinator partition are stored by the commit itself, so its table of open transactions may be full.
     return ({ input, records }) =>
       input !== undefined &&
       full.some((log) => log !== input.log && records.some((record) => goesTo(record, log)))
