@@ -1,10 +1,10 @@
 // The backup benchmark. Its part `load` measures what a backup costs producers, `continuous` measures a continuous backup
-// to a bucket, `shared-cores` does so with the command on the nodes' cores, and
-// `size` measures the rates and the memory of the commands.
+// to a bucket, `shared-cores` does so with the command on the nodes' cores, `baseline` replaces the command with its
+// baseline program, and `size` measures the rates and the memory of the commands.
 import { chosen } from '../chosen.ts'
 import type { BenchmarkResult } from '../report.ts'
 import { backupAtSize } from './at-size.ts'
-import { continuousBackup } from './continuous.ts'
+import { backupBaseline, continuousBackup } from './continuous.ts'
 import { backupUnderLoad } from './under-load.ts'
 
 export interface BackupOptions {
@@ -31,6 +31,7 @@ export async function backup(options: BackupOptions): Promise<BenchmarkResult> {
         tables,
         raw: { sharedCores: raw },
       })),
+    baseline: () => backupBaseline(options),
     size: () => backupAtSize(bytes, options.dataFolder),
   }
   for (const part of chosen('part', Object.keys(parts) as (keyof typeof parts)[], options.parts))

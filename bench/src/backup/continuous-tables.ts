@@ -109,6 +109,14 @@ export function senderTable(pairs: readonly SenderPair[]): ReportTable {
     title: 'Sends without and with a continuous backup',
     columns: ['measure', 'without', 'with', 'ratio', '95% interval'],
     rows,
-    note: 'The goals are a p50 ratio of at most 1.05 at half of the highest rate, and a ratio of at least 0.80 for the highest rate. If the newest point is much older than 7 s after an interval, the backup had fallen behind, and the ratios understate its cost. The baseline program only copies as many bytes and uploads them, so it shows what this machine allows. The confidence interval needs at least six pairs.',
+    note: 'The goals are a p50 ratio of at most 1.05 at half of the highest rate, and a ratio of at least 0.80 for the highest rate. If the newest point is much older than 7 s after an interval, the backup had fallen behind, and the ratios understate its cost. The confidence interval needs at least six pairs.',
+  }
+}
+
+export function baselineTable(pairs: readonly SenderPair[]): ReportTable {
+  return {
+    ...senderTable(pairs),
+    title: 'Sends without and with the baseline program of a continuous backup',
+    note: 'The baseline program only copies as many bytes as a backup and uploads them, so it shows what this machine allows. The confidence interval needs at least six pairs.',
   }
 }

@@ -1,5 +1,6 @@
 // Measures a continuous backup to a bucket, with 100 busy partitions. Long turns give the age of the newest restore point,
-// the uploads and the memory. In further turns, the backup is paused again and again, to show what it costs senders.
+// the uploads and the memory. In further turns, the backup is paused again and again, to show what it costs senders. The
+// same is done with the backup's baseline program, to show how much of that cost any backup would have on this machine.
 //
 // The command and the S3 server belong on other machines. Their files are therefore kept in memory, away from the nodes'
 // disk, and they run on cores that the nodes and the producer do not use. A low priority would not be enough, because any
@@ -11,7 +12,13 @@ import { allowedCores, confineTo, cpuSeconds, peaksWithChildren } from '../proce
 import type { BenchmarkResult } from '../report.ts'
 import { thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
-import { type LongTurn, longTurnTable, type SenderPair, senderTable } from './continuous-tables.ts'
+import {
+  baselineTable,
+  type LongTurn,
+  longTurnTable,
+  type SenderPair,
+  senderTable,
+} from './continuous-tables.ts'
 import {
   ageAt,
   type BenchBucket,
@@ -24,13 +31,13 @@ import { backupPairs, baselinePairs, type IntervalPair } from './sender-pairs.ts
 import { type TurnTarget, turn } from './turn.ts'
 
 export interface ContinuousBenchOptions {
-  /** The number of turns with pairs of intervals at half of the highest rate. There are a third as many at the highest rate. */
+  /** The number of turns with pairs of intervals at half of the highest rate. The other rates get a third as many. */
   readonly rounds: number
   readonly warmUpSeconds: number
   readonly sharesCores?: boolean
   /** The default is 90 seconds. */
   readonly longTurnSeconds?: number | undefined
-  /** The number of pairs in each turn at half of the highest rate. The default is 8. */
+  /** The number of pairs in each turn below the highest rate. The default is 8. */
   readonly pairsPerTurn?: number | undefined
 }
 
@@ -43,11 +50,54 @@ const firstAgesEndMs = leadInMs + everySeconds * 1000
 const sampleEveryMs = 10
 const settleMs = 1000
 
-export async function continuousBackup(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
+/** What the turns of one run share. `highest` is the cluster's highest rate without a backup, in sends per second. */
+interface ContinuousSetup {
+  readonly target: TurnTarget
+  readonly to: BenchBucket
+  readonly highest: number
+}
+
+export function continuousBackup(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
+  const { rounds, longTurnSeconds = 90, pairsPerTurn = 8 } = options
+  return withSetup(options, async ({ target, to, highest }) => {
+    const longTurns: LongTurn[] = []
+    for (const divisor of [10, 2]) {
+      const own = { ...to, prefix: `long-${divisor}` }
+      longTurns.push(await takeLongTurn(target, own, highest / divisor, longTurnSeconds))
+    }
+    const senderPairs: SenderPair[] = []
+    for (const [load, perSecond, turns, pairs] of [
+      ['As fast as possible', unpaced, rounds / 3, 2],
+      ['Half of the highest rate', highest / 2, rounds, pairsPerTurn],
+      ['A tenth of the highest rate', highest / 10, rounds / 3, pairsPerTurn],
+    ] as const) {
+      const takeTurn = (): Promise<IntervalPair[]> => backupPairs(target, to, perSecond, pairs)
+      senderPairs.push(...(await pairsOfTurns(load, turns, takeTurn)))
+    }
+    const tables = [longTurnTable(longTurns, partitions), senderTable(senderPairs)]
+    return { tables, raw: { longTurns, senderPairs } }
+  })
+}
+
+export function backupBaseline(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
+  const { rounds, pairsPerTurn = 8 } = options
+  return withSetup(options, async ({ target, to, highest }) => {
+    const pairs = await pairsOfTurns('Half of the highest rate', rounds, () =>
+      baselinePairs(target, to, highest / 2, pairsPerTurn),
+    )
+    return { tables: [baselineTable(pairs)], raw: { baselinePairs: pairs } }
+  })
+}
+
+/** Starts the S3 server and the cluster on their cores, measures the highest rate, and then runs `measure`. */
+async function withSetup(
+  options: ContinuousBenchOptions,
+  measure: (setup: ContinuousSetup) => Promise<BenchmarkResult>,
+): Promise<BenchmarkResult> {
   if (!areS3ServersInstalled())
-    throw new Error('The part `continuous` needs an S3 server. Run `.ci/install stores`.')
+    throw new Error('This benchmark needs an S3 server. Run `.ci/install stores`.')
   const cores = allowedCores()
-  if (cores.length < 2) throw new Error('The part `continuous` needs at least two cores.')
+  if (cores.length < 2) throw new Error('This benchmark needs at least two cores.')
   const count = Math.ceil(cores.length / 4)
   const [clusterCores, backupCores] = options.sharesCores
     ? [cores, cores]
@@ -67,47 +117,37 @@ export async function continuousBackup(options: ContinuousBenchOptions): Promise
   const cluster = await PlannedCluster.start()
   stack.defer(() => cluster.stop())
   const target = { cluster, client: await cluster.connect(), partitions }
-  const raw = await whileNodesRun(cluster, () =>
-    measured(
-      target,
-      { store, storeFolder, prefix: 'short', temporaryFolder, cores: backupCores },
-      options,
-    ),
+  const to = { store, storeFolder, prefix: 'short', temporaryFolder, cores: backupCores }
+  const { tables, raw } = await whileNodesRun(cluster, async () =>
+    measure({ target, to, highest: await highestRate(target, options.warmUpSeconds) }),
   )
   const layout = options.sharesCores
     ? 'All processes share the cores.'
     : `The nodes and the producer use ${clusterCores.length} of ${cores.length} cores, and the command and the S3 server use the rest.`
-  const tables = [longTurnTable(raw.longTurns, partitions), senderTable(raw.senderPairs)]
   return { tables: tables.map((table) => ({ ...table, note: `${layout} ${table.note}` })), raw }
 }
 
-async function measured(
-  target: TurnTarget,
-  to: BenchBucket,
-  { rounds, warmUpSeconds, longTurnSeconds = 90, pairsPerTurn = 8 }: ContinuousBenchOptions,
-): Promise<{ longTurns: LongTurn[]; senderPairs: SenderPair[] }> {
+async function highestRate(target: TurnTarget, warmUpSeconds: number): Promise<number> {
   // The nodes compile their code on the cores that they also need for the sends, so they warm up slowly.
   const leadIn = { leadInMs: warmUpSeconds * 3000 }
-  const highest = (await turn(target, unpaced, () => sleep(warmUpSeconds * 1000), leadIn)).perSecond
-  process.stderr.write(`The highest rate is ${thousands(highest)} sends/s.\n`)
-  const longTurns: LongTurn[] = []
-  for (const divisor of [10, 2]) {
-    const own = { ...to, prefix: `long-${divisor}` }
-    longTurns.push(await takeLongTurn(target, own, highest / divisor, longTurnSeconds))
-  }
-  const senderPairs: SenderPair[] = []
-  const add = (load: string, pairs: readonly IntervalPair[]): void => {
+  const { perSecond } = await turn(target, unpaced, () => sleep(warmUpSeconds * 1000), leadIn)
+  process.stderr.write(`The highest rate is ${thousands(perSecond)} sends/s.\n`)
+  return perSecond
+}
+
+async function pairsOfTurns(
+  load: string,
+  turns: number,
+  takeTurn: () => Promise<IntervalPair[]>,
+): Promise<SenderPair[]> {
+  const all: SenderPair[] = []
+  for (let taken = 0; taken < turns; taken += 1) {
+    const pairs = await takeTurn()
     const medians = pairs.map(({ during, without }) => `${during.p50Ms}/${without.p50Ms}`)
     process.stderr.write(`${load}: p50 in ms, with/without: ${medians.join(', ')}\n`)
-    senderPairs.push(...pairs.map((pair) => ({ load, ...pair })))
+    all.push(...pairs.map((pair) => ({ load, ...pair })))
   }
-  for (let round = 0; round < rounds / 3; round += 1)
-    add('As fast as possible', await backupPairs(target, to, unpaced, 2))
-  for (let round = 0; round < rounds; round += 1) {
-    add('Half of the highest rate', await backupPairs(target, to, highest / 2, pairsPerTurn))
-    add('Half, baseline program', await baselinePairs(target, to, highest / 2, pairsPerTurn))
-  }
-  return { longTurns, senderPairs }
+  return all
 }
 
 async function takeLongTurn(

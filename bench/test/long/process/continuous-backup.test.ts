@@ -1,6 +1,6 @@
 import { areS3ServersInstalled } from '@quorate/cluster-tests'
 import { expect, test } from 'vitest'
-import { continuousBackup } from '../../../src/backup/continuous.ts'
+import { backupBaseline, continuousBackup } from '../../../src/backup/continuous.ts'
 import type { LongTurn, SenderPair } from '../../../src/backup/continuous-tables.ts'
 
 test.skipIf(!areS3ServersInstalled())(
@@ -21,4 +21,16 @@ test.skipIf(!areS3ServersInstalled())(
     expect(turns.map(({ failed }) => failed)).toEqual([0, 0, 0, 0, 0, 0, 0, 0])
   },
   480_000,
+)
+
+test.skipIf(!areS3ServersInstalled())(
+  'the baseline program keeps running through its pairs, and no send fails',
+  async () => {
+    const { raw } = await backupBaseline({ rounds: 1, warmUpSeconds: 1, pairsPerTurn: 2 })
+    const { baselinePairs } = raw as { baselinePairs: SenderPair[] }
+    expect(baselinePairs.map(({ during, without }) => during.failed + without.failed)).toEqual([
+      0, 0,
+    ])
+  },
+  180_000,
 )
