@@ -142,8 +142,8 @@ export interface HeldAccount {
 /** What the checker needs to know about the simulation that it checks. */
 export interface HeldTerms {
   readonly hasRightClocks: boolean
-  /** Whether the load is light and the run has no faults. */
-  readonly isUndisturbed: boolean
+  /** Whether the load is light and the run has had no faults so far. */
+  isUndisturbed(): boolean
   /** Whether the group's cursors only mirror the offsets that Kafka clients have committed. */
   isKafkaGroup(groupId: number): boolean
   /** Whether the handler of this record sends other records in one transaction with its ack. */

@@ -262,7 +262,7 @@ function judgeDue(
   if (log.timeMs < dueMs) return `is early by ${dueMs - log.timeMs} ms`
   if (!terms.hasRightClocks) return undefined
   if (dueMs < sent.call.earliestMs!) return 'is due earlier than its sender requested'
-  if (terms.isUndisturbed && log.timeMs > dueMs + lateMsMax) {
+  if (log.timeMs > dueMs + lateMsMax && terms.isUndisturbed()) {
     return `is late by ${log.timeMs - dueMs} ms`
   }
   // Check that delayed records are released in order of their due times. Ignore records that were stored

@@ -25,6 +25,11 @@ import { TimerWitness } from './timer-witness.ts'
 /** Delayed records must be released within 50 ms of their due time only if a commit takes at most this long. */
 const quickCommitMs = 20
 
+/** Returns true once a node has stopped or a link has been cut. Some features do that even in a fault plan without steps. */
+function hasHadOutage({ nodes, network }: SimulatedCluster): boolean {
+  return network.hasBeenCut || nodes.some(({ lives, running }) => lives > (running ? 1 : 0))
+}
+
 export class HeldWitness implements ClusterWitness {
   readonly ledger: HeldLedger
   readonly violations: readonly string[]
@@ -38,10 +43,11 @@ export class HeldWitness implements ClusterWitness {
     const { steps, settings, held, provoke = 'none' } = cluster.plan
     const { diskMaxMs, latencyMaxMs, inflightMessagesMax, calendarSpeed = 1 } = settings
     const isQuick = 2 * (diskMaxMs + latencyMaxMs) <= quickCommitMs && inflightMessagesMax > 1
+    const isCalmPlan = steps.length === 0 && provoke === 'none' && isQuick
     const every = held?.outputEvery ?? 0
     const terms: HeldTerms = {
       hasRightClocks: calendarSpeed === 1 && !steps.some(({ fault }) => /^\w+-clock$/.test(fault)),
-      isUndisturbed: steps.length === 0 && provoke === 'none' && isQuick,
+      isUndisturbed: () => isCalmPlan && !hasHadOutage(cluster),
       hasOutput: ({ mark, offset }) =>
         every > 0 && offset % every === 0 && !mark.startsWith(heldMark),
       isKafkaGroup: (groupId) => cluster.witness(KafkaWitness).isKafkaGroup(groupId),

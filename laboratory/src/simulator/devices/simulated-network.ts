@@ -65,6 +65,8 @@ export interface SharedTraffic {
 export class SimulatedNetwork {
   /** The faults of single messages between nodes. `healAll` ends these too. */
   readonly messages: MessageFaults
+  /** Whether `cut` has ever been called. */
+  hasBeenCut = false
   readonly #world: LinkWorld
   readonly #faults = new NetworkFaults()
   readonly #options: SimulatedNetworkOptions
@@ -155,6 +157,7 @@ export class SimulatedNetwork {
     direction: 'both' | 'forward' = 'both',
     fault: FaultEpisode = episode('cut'),
   ): void {
+    this.hasBeenCut = true
     this.#faults.path(a, b).cut ??= fault
     if (direction === 'both') this.#faults.path(b, a).cut ??= fault
   }
