@@ -1,6 +1,7 @@
 // The journal of a busy cluster reads between its cuts and during its uploads, so that it keeps up.
 import { eventClass, simulatedEpochMs } from '@quorate/actors/testing'
 import { DiskError } from '@quorate/node/storage/disk/disk'
+import { QuorateError } from '@quorate/protocol'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { TestClient } from '../../node/test/node/client.ts'
 import { TestCluster } from '../../node/test/node/cluster.ts'
@@ -160,4 +161,40 @@ test.each([
   expect([8 * kib, kib, 8 * kib, kib].map(readsAtOnce)).toEqual([2, 48, 2, 48])
   journal.finish()
   verifiedPoint(cluster, journal)
+})
+
+test('the journal goes on with few reads at a time if a node closes the connection after many', () => {
+  client.create('wide', { partitions: 60 })
+  const node = { inFlight: 0, isClosed: false, closes: 0 }
+  // The node acts as if the replies of more than ten reads exceeded what it queues for a connection.
+  const around: typeof gate.around = (request) => (sent, done) => {
+    if (sent.verb !== 'backup-read') return request(sent, done)
+    node.inFlight += 1
+    if (node.inFlight > 10 && !node.isClosed) node.closes += 1
+    node.isClosed ||= node.inFlight > 10
+    request(sent, (error, reply) => {
+      const { isClosed } = node
+      node.inFlight -= 1
+      node.isClosed &&= node.inFlight > 0
+      if (isClosed) done(new QuorateError('QUORATE_CONNECTION_FAILED', 'closed'))
+      else done(error, reply)
+    })
+  }
+  const options = { around: (request) => gate.around(around(request)), everyMs: 20_000 }
+  const journal = startJournal(cluster, { ...options, objectBytesMax: 16 * 256 * kib })
+  journal.nextPoint(60_000)
+  const { rounds } = journal
+  fillWide(32 * kib)
+  cluster.until('the round is stored', () => journal.rounds > rounds, 60_000)
+  // The first listing still includes the large records, so only the second pass is expected to be small.
+  for (let pass = 0; pass < 2; pass += 1) {
+    gate.isHeld = ({ verb }) => verb === 'backup-logs'
+    gate.at(cluster, () => fillWide(kib))
+  }
+  journal.finish()
+  expect(node.closes).toBeGreaterThan(0)
+  const { shards } = verifiedPoint(cluster, journal).manifest
+  expect(shards.filter(({ topic }) => topic === 'wide').map(({ end }) => end.endOffset)).toEqual(
+    Array(60).fill(3),
+  )
 })

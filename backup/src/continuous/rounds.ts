@@ -42,7 +42,8 @@ const passShare = { wanted: 2 ** -5, perListedLog: 2 ** -16, perChangedLog: 2 **
 /**
  * A burst is a copy that sends many reads at once, so that each node answers them in one turn of its event loop. A copy
  * is a burst if its estimated size is at most `share` of a full object, which gives 32 MiB, and at most what the rate
- * limit allows in `rateMs`. `readsPerNode` replies of 1 MiB fit into the 64 MiB that a node queues for a connection.
+ * limit allows in `rateMs`. `readsPerNode` replies of 1 MiB fit into the 64 MiB that a node queues for a connection. If
+ * the estimate has missed many larger records, the node closes the connection, and the next copy is no burst.
  */
 const burst = { share: 2 ** -4, rateMs: 1000, copies: 128, readsPerNode: 48 }
 /** A pass should be smaller if the rate limit would make it last longer than this. */
@@ -74,6 +75,8 @@ export class Rounds {
   #passAtMs = 0
   /** True while a restore point is being stored. */
   #isStoringPoint = false
+  /** True if the last copy could not read a log. A burst may have caused that, so the next copy is no burst. */
+  #hasCopyFailed = false
   /** Ends the wait of `#runPasses` for the next pass. */
   #wake = (): void => {}
 
@@ -256,12 +259,14 @@ export class Rounds {
       }
       if (!writer.isFull) break
     }
-    return entriesLeft() === 0 ? undefined : attempt.obstacle
+    const obstacle = entriesLeft() === 0 ? undefined : attempt.obstacle
+    this.#hasCopyFailed = obstacle !== undefined
+    return obstacle
   }
 
   /** Returns true if a copy is expected to be small. Only passes list the logs often enough to tell. */
   #isBurst(targets: readonly CopyTarget[]): boolean {
-    if (!this.#hasPasses) return false
+    if (!this.#hasPasses || this.#hasCopyFailed) return false
     let bytes = 0
     for (const { shard, index } of targets)
       bytes += Math.max(0, index - this.#writer.log(shard).last.index) * this.#entrySizes.of(shard)
