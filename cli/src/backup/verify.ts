@@ -93,7 +93,7 @@ async function verify(
   const problems = verifyCatalog(from)
   const bar = progressBar()
   const verifyOne = (id: string, scratch: BackupFolder | undefined): Verified => {
-    const progress = (done: number, total: number): void => bar.show(id, done, total)
+    const progress = (done: number, total: number): void => bar.show(`verifying ${id}`, done, total)
     if (isObjectName(id)) {
       const found = verifyPoint(from, id, scratch, progress)
       const summary = found.point && pointSummaryOf(found.point)
