@@ -3,12 +3,18 @@ import { simulatedEpochMs } from '@quorate/actors/testing'
 import { SimulatedBucket } from '@quorate/laboratory/simulator/devices/simulated-bucket'
 import { SimulatedDisk } from '@quorate/laboratory/simulator/devices/simulated-disk'
 import { CancellableScope } from '@quorate/node/scheduling/cancellable-scope'
+import { runTask } from '@quorate/node/scheduling/task'
+import { makeEntry } from '@quorate/node/storage/log/entry-format'
+import { EntryType } from '@quorate/node/storage/log/log-entry'
+import { emptyChunks } from '@quorate/protocol'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import type { TestClient } from '../../node/test/node/client.ts'
 import { TestCluster } from '../../node/test/node/cluster.ts'
 import { BackupSchedule } from '../src/continuous/backup-schedule.ts'
+import { JournalWriter } from '../src/continuous/journal-writer.ts'
 import type { BackupFolder } from '../src/files/layout.ts'
-import { objectPath } from '../src/journal/names.ts'
+import { lastPointName, objectPath, timeOfName } from '../src/journal/names.ts'
+import { readPoint } from '../src/journal/points.ts'
 import { fill, Gate } from './online-rig.ts'
 import { startJournal, verifiedPoint } from './take-journal.ts'
 
@@ -194,4 +200,47 @@ test('the last point counts even if the report about it gets no answer', () => {
   gate.isHeld = ({ verb }) => verb === 'backup-done'
   journal.finish()
   expect(recordsIn(journal)).toBe(4)
+})
+
+/** Stores a point with one more entry of `orders`, as if the cluster had lost that entry afterwards. */
+function storeLostEntry(to: BackupFolder): void {
+  const previous = lastPointName(to)!
+  const point = readPoint(to, previous)
+  const writer = new JournalWriter(
+    { ...to, clusterId: point.clusterId, runId: '00000000' },
+    { ...point, previous, timeMs: timeOfName(previous) },
+  )
+  const [metadata, orders] = [point.logs[0]!, point.logs[1]!]
+  const { term, appendTimeMs } = orders.end
+  const log = writer.log(orders.shard)
+  log.append([
+    makeEntry(orders.end, { term, type: EntryType.termStart, appendTimeMs, payload: emptyChunks }),
+  ])
+  const scope = { host: { monotonicMs: () => 0, after() {} }, failed: expect.unreachable }
+  const stored = vi.fn()
+  const logs = [metadata, { ...orders, end: log.last }]
+  runTask(scope as never, writer.store({ ...point, logs }), stored)
+  cluster.until('the object is stored', () => stored.mock.calls.length > 0)
+}
+
+test.each([
+  [
+    'is still shorter',
+    0,
+    'the journal has entries of partition 0 of orders that the cluster lacks',
+  ],
+  ['has become longer', 5, 'does not continue the journal'],
+])('the command asks for a new prefix if a rolled-back log %s', (_case, records, cause) => {
+  const first = startJournal(cluster)
+  first.nextPoint()
+  fill(client, 'orders', 1)
+  first.finish()
+  storeLostEntry(first)
+  fill(client, 'orders', records)
+  const second = startJournal(cluster, { disk: first.disk })
+  cluster.pass(3000)
+  expect(() => second.finish()).toThrow(
+    `${cause}; if the cluster was rolled back to copies of its disks, back up to a new directory or prefix`,
+  )
+  expect(second.objects).toEqual([])
 })

@@ -6,6 +6,7 @@ import { createHash, type Hash } from 'node:crypto'
 import { encodeEntries } from '@quorate/node/replication/repair-codec'
 import { type Task, waitFor } from '@quorate/node/scheduling/task'
 import type { DiskError, Done } from '@quorate/node/storage/disk/disk'
+import { verifyChain } from '@quorate/node/storage/log/entry-format'
 import {
   type LogEntry,
   type ShardId,
@@ -13,6 +14,7 @@ import {
   shardKey,
 } from '@quorate/node/storage/log/log-entry'
 import { type LogMark, logBeginMark } from '@quorate/node/storage/log/log-view'
+import { QuorateError } from '@quorate/protocol'
 import { bucketOf } from '../files/bucket-access.ts'
 import { checkContinuation, markAfter } from '../files/data-file.ts'
 import { HashedFile } from '../files/hashed-file.ts'
@@ -30,6 +32,10 @@ import {
   temporarySuffix,
 } from '../journal/names.ts'
 import type { LogSink } from '../online/log-copy.ts'
+
+/** The advice for a journal that has entries which the cluster's logs lack. */
+export const rolledBackAdvice =
+  'if the cluster was rolled back to copies of its disks, back up to a new directory or prefix'
 
 /** Where a chain goes on. */
 export interface ChainEnd {
@@ -314,6 +320,11 @@ export class JournalLog implements LogSink {
 
   append(entries: readonly LogEntry[]): void {
     const { shard, last } = this
+    const [first] = entries
+    if (first !== undefined && verifyChain(last, first) !== undefined) {
+      const detail = `its entry ${first.index} does not continue the journal; ${rolledBackAdvice}`
+      throw new QuorateError('QUORATE_STORAGE_DAMAGED', detail)
+    }
     checkContinuation(shard, last, entries)
     const range = this.#range ?? { shard, before: last, last }
     this.#write(range, encodeEntries(entries).pieces)

@@ -16,7 +16,7 @@ import { type CopyTarget, copiesMax, LogCopy } from '../online/log-copy.ts'
 import { type BackupRun, incomplete } from '../online/run.ts'
 import { readsPerNodeMax, Sources } from '../online/sources.ts'
 import { EntrySizes } from './entry-sizes.ts'
-import type { ChainEnd, JournalWriter } from './journal-writer.ts'
+import { type ChainEnd, type JournalWriter, rolledBackAdvice } from './journal-writer.ts'
 
 export interface RoundOptions {
   /** The time from one cut to the next. */
@@ -142,9 +142,16 @@ export class Rounds {
     return cut
   }
 
-  /** Returns the number of logs of a cut that are new or have grown since the newest stored point. */
+  /** Returns the number of logs of a cut that are new or have grown since the newest stored point. Throws if one has shrunk. */
   #countChanged({ logs }: BackupCut): number {
     const ends = new Map(this.#stored.map(({ shard, end }) => [shardKey(shard), end.index]))
+    const shorter = logs.find(({ shard, index }) => index < (ends.get(shardKey(shard)) ?? 0))
+    if (shorter !== undefined) {
+      const name = this.#nameOf(shorter.shard)
+      throw incomplete(
+        `the journal has entries of ${name} that the cluster lacks; ${rolledBackAdvice}`,
+      )
+    }
     return logs.filter(({ shard, index }) => ends.get(shardKey(shard)) !== index).length
   }
 
