@@ -176,12 +176,15 @@ test('the journal goes on with few reads at a time if a node closes the connecti
       const { isClosed } = node
       node.inFlight -= 1
       node.isClosed &&= node.inFlight > 0
-      if (isClosed) done(new QuorateError('QUORATE_CONNECTION_FAILED', 'closed'))
+      if (isClosed) done(new QuorateError('QUORATE_CONNECTION_FAILED', 'closed'), undefined)
       else done(error, reply)
     })
   }
-  const options = { around: (request) => gate.around(around(request)), everyMs: 20_000 }
-  const journal = startJournal(cluster, { ...options, objectBytesMax: 16 * 256 * kib })
+  const options = { everyMs: 20_000, objectBytesMax: 16 * 256 * kib }
+  const journal = startJournal(cluster, {
+    ...options,
+    around: (request) => gate.around(around(request)),
+  })
   journal.nextPoint(60_000)
   const { rounds } = journal
   fillWide(32 * kib)
