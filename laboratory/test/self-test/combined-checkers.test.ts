@@ -85,6 +85,22 @@ describe('the ledger of ends', () => {
     expect(end('filtered')).toContain('a member wants it')
   })
 
+  test.each([
+    [10, 0],
+    [12, 2],
+    [19, 1],
+    [20, 0],
+  ])(
+    'tolerates, if retention goes to %i among deferred records 10 to 19, an error of %i',
+    (offset, lost) => {
+      const { account, commit } = scene()
+      const cuts = [{ keyHash: 1, from: 10, to: 20, count: 5 }]
+      commit({ kind: 'progress', groupId, ...noProgress, cuts })
+      commit({ kind: 'overtake', groupId, offset, lost: 0 })
+      expect(account.tolerance).toMatchObject({ lost, skipped: 0 })
+    },
+  )
+
   test('lets no replayed record expire', () => {
     const { asked, commit, end } = scene(150)
     asked.add('group-park').add('park-replay')

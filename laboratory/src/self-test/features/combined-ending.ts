@@ -194,11 +194,15 @@ export class CombinedEnding {
           }).length,
           ...account.counts,
         }
+        const tolerance: Record<string, number> = account.tolerance
         const reported: Record<string, unknown> = { lag, parked, deadLetters, ...unhandled }
         if (account.counts === undefined && combined.allHave(groupSettingsLevel))
           return [`${group.name} reports no counts for ${account.place}`]
         return Object.entries(counted)
-          .filter(([name, count]) => reported[name] !== count)
+          .filter(
+            ([name, count]) =>
+              !(Math.abs(Number(reported[name]) - count) <= (tolerance[name] ?? 0)),
+          )
           .map(([name, count]) => {
             return `${group.name} reports ${name} ${reported[name]} instead of ${count} in ${account.place}`
           })

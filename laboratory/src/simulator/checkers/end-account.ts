@@ -1,6 +1,7 @@
 // Tracks one group in one partition: the state of every record, and how many records have left the group for
 // each reason, such as being filtered or expired. end-ledger.ts updates this account from the committed
 // entries, and checks that each record leaves the group once and for a valid reason.
+import type { Cut } from '@quorate/node/partition/cursors/cursor'
 import type { UnhandledReason } from '@quorate/protocol'
 import type { CombinedGroup } from '../plan/plan-features.ts'
 import type { MemberHistory } from './member-history.ts'
@@ -63,6 +64,11 @@ export class EndAccount {
    * counts, which it does from feature level 6 on.
    */
   counts: EndCounts | undefined
+  /**
+   * The most by which the cluster's counts may differ from `counts`. A cursor stores only the range and the number of a
+   * key's deferred records, so the cluster must estimate how many of them lie in a part of that range.
+   */
+  readonly tolerance: EndCounts = noEnds()
   /** How many parked records the operator has replayed. */
   replayed = 0
   /** The lowest offset to which the group was ever reset. */
@@ -75,6 +81,8 @@ export class EndAccount {
    */
   #lostBefore = 0
   readonly #entries = new Map<number, RecordEntry>()
+  /** The range of each key's deferred records, by the hash of the key. */
+  readonly #deferred = new Map<number, { from: number; readonly to: number }>()
 
   constructor(group: PlannedGroup, place: string, log: readonly LoggedRecord[], from: number) {
     this.group = group
@@ -112,6 +120,18 @@ export class EndAccount {
     else if (reason === 'lost') this.#lostBefore += records
   }
 
+  trackDeferred(cuts: readonly Cut[]): void {
+    for (const { keyHash, from, to } of cuts) this.#deferred.set(keyHash, { from, to })
+  }
+
+  /** Removes the deferred records below `offset`. Each range that this splits raises the tolerance by its smaller part. */
+  dropDeferredBelow(offset: number, reason: 'skipped' | 'lost'): void {
+    for (const range of this.#deferred.values()) {
+      this.tolerance[reason] += Math.max(0, Math.min(offset - range.from, range.to - offset))
+      range.from = Math.max(range.from, offset)
+    }
+  }
+
   /**
    * Resets the group to `offset`, and forgets the state of every record. `counts` is kept. With `keepsSetAside`, parked
    * records and dead letters stay as they are below the offset, and are protected from there on.
@@ -122,6 +142,7 @@ export class EndAccount {
     this.lowestResetOffset = Math.min(this.lowestResetOffset, offset)
     this.#lostBefore = 0
     this.#entries.clear()
+    this.#deferred.clear()
     for (const [at, { state, isReplayed, isProtected }] of before) {
       if (state === 'ended') continue
       if (at < offset) this.at(at).state = state === 'open' ? 'ended' : state

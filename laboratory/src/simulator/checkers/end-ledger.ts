@@ -152,6 +152,7 @@ export class EndLedger {
     commit: LedgerCommit,
   ): void {
     const isRemoval = change.kind === 'remove'
+    account.trackDeferred(change.cuts)
     // An operator's command may have selected its records at any earlier time, so the time of the decision
     // has no lower bound.
     const decided = isRemoval ? { ...commit, decidedAfterMs: 0 } : commit
@@ -245,6 +246,7 @@ export class EndLedger {
       this.#object(account, setAside[0]!, discardedByReset)
     const length = Math.min(skippedMax, needed.length - (keepsSetAside ? setAside.length : 0))
     account.count('skipped', length)
+    account.dropDeferredBelow(offset, 'skipped')
     account.restartAt(offset, keepsSetAside)
     this.note('resets')
     this.note('skipped', length)
@@ -259,6 +261,7 @@ export class EndLedger {
       entry.state = 'ended'
     }
     account.count('lost', taken.length)
+    account.dropDeferredBelow(change.offset, 'lost')
     this.note('lost', taken.length)
   }
 
