@@ -2,6 +2,7 @@
 // replays dead letters, and issues new ids of every kind. checkers/restore-rules.ts judges what it observes.
 
 import type { GroupRecord } from '@quorate/node/metadata/group-record'
+import { heldBytesMax, heldBytesOf } from '@quorate/node/partition/held/held-bytes'
 import { holds } from '@quorate/node/partition/parts/holds'
 import {
   apiSubject,
@@ -26,6 +27,8 @@ const newTopicName = 'after-restore'
 const answerMs = 60_000
 const askAgainMs = 500
 const delayMs = 200
+/** The room that the new delayed records of one partition need, rounded up. */
+const delayedBytes = 1024
 /** The producer number in the new values. No plan has that many producers. */
 const producerNumber = 1_000
 const encoder = new TextEncoder()
@@ -162,9 +165,20 @@ export class RestoredTraffic {
       settled: (error) => {
         this.#unsettled -= 1
         if (error === undefined) this.observed.acked.push(value)
-        else this.#cluster.alarms.push(`a send to ${topic} fails: ${error.message}`)
+        else if (
+          !(isDelayed && error.code === 'QUORATE_HELD_FULL' && this.#wasFull(topic, partition))
+        )
+          this.#cluster.alarms.push(`a send to ${topic} fails: ${error.message}`)
       },
     })
+  }
+
+  /** Returns true if the partition's held records in the backup leave no room for the new delayed records. */
+  #wasFull(topic: string, partition: number): boolean {
+    const images = [...this.#before.partitions.values()]
+    const image = images.find(({ name }) => name === `${topic}/${partition}`)
+    if (image === undefined) return false
+    return heldBytesOf(image.machine) + delayedBytes > heldBytesMax(image.topic.config)
   }
 
   /** Joins a group without a filter or a rate limit, and acknowledges everything. */
