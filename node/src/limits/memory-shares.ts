@@ -26,7 +26,7 @@ export interface MemoryShares extends MemoryLimits {
   readonly responseBytes: number
   /** The entries that wait to be written to the WAL. */
   readonly pendingBytes: number
-  /** The cached entries of all replicas. */
+  /** The cached entries of all replicas. Their ring buffer has twice this size. */
   readonly cacheBytes: number
   /** The entries in full WAL files, which the next start would have to load. */
   readonly unmovedBytes: number

@@ -241,11 +241,10 @@ function registerStorageMetrics(metrics: Metrics, storage: Storage): void {
     () => storage.metrics().pendingBytes,
   )
   counter('segment_bytes', 'Bytes written to segment files.', () => storage.metrics().segmentBytes)
-  gauge(
-    'log_cache_bytes',
-    'Bytes of log entries cached in memory.',
-    () => storage.metrics().cachedBytes,
-  )
+  gauge('log_cache_bytes', 'Bytes of log entries cached in memory.', () => {
+    const { cachedBytes, ringBytes } = storage.metrics()
+    return cachedBytes + ringBytes
+  })
   counter(
     'scrub_bytes',
     'Bytes read by the scrubber, which checks files for damage in the background.',

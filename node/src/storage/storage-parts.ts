@@ -22,6 +22,7 @@ import {
   type ScrubMetrics,
 } from './scrubber.ts'
 import { SegmentActor, type SegmentMessage } from './segments/segment-writer.ts'
+import type { EntryCache } from './shard-log/entry-cache.ts'
 import { LogReader } from './shard-log/log-reader.ts'
 import type { MovedConfiguration, ShardLogState } from './shard-log/shard-log.ts'
 import type { Spawner, StorageMetrics } from './storage.ts'
@@ -219,7 +220,7 @@ function createHardState(
 
 export function metricsOf(
   parts: StorageParts,
-  cachedBytes: number,
+  cache: EntryCache,
   diskFull: boolean,
 ): StorageMetrics {
   const { walActor, segmentActor, scrub, found } = parts
@@ -234,7 +235,8 @@ export function metricsOf(
     walEntries: entries,
     walFiles: walActor.files.count,
     pendingBytes,
-    cachedBytes,
+    cachedBytes: cache.bytes,
+    ringBytes: cache.ring.usedBytes,
     ...segmentActor.metrics,
     diskFull,
     diskFreeBytes: found.freeBytes,

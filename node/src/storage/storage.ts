@@ -118,6 +118,8 @@ export interface StorageMetrics {
   readonly walFiles: number
   readonly pendingBytes: number
   readonly cachedBytes: number
+  /** The used part of the ring with copies of evicted entries. */
+  readonly ringBytes: number
   readonly segmentBytes: number
   readonly segmentEntries: number
   readonly copiedForwardEntries: number
@@ -512,7 +514,7 @@ export class Storage {
   }
 
   metrics(): StorageMetrics {
-    return metricsOf(this.#parts, this.#cache.bytes, this.#full.size > 0)
+    return metricsOf(this.#parts, this.#cache, this.#full.size > 0)
   }
 
   /** Finishes pending writes, seals the WAL and closes the files. No request may follow. */
@@ -541,6 +543,7 @@ export class Storage {
     this.#cache.added(log, log.cachedBytes)
     log.attach({
       reader: this.#parts.reader,
+      ring: this.#cache.ring,
       holeFound: (_, hole) => this.#handlers.holeFound?.(log.key, hole),
       committed: () => this.#committed(log),
       dropBelow: (each, index, done) => this.#checkpoints.dropBelow(each, index, done),

@@ -2,10 +2,12 @@
 // first. Only entries that are committed and on disk can be evicted, so a shard without a quorum
 // keeps its uncommitted entries in memory.
 //
-// A busy log's entries are evicted earlier, soon after they have moved to a segment. Their buffers
-// then die young, and a minor garbage collection frees them. Only a full collection can free the
-// buffers that have passed through the whole cache.
+// Most entries are evicted much earlier, so that their buffers die young and a minor garbage
+// collection frees them. Only a full collection can free the buffers that have passed through the
+// whole cache. A busy log's entries are evicted soon after they have moved to a segment. The other
+// logs move only when a WAL file is full, so their entries are copied into a ring (entry-ring.ts).
 import type { NodeProbe } from '../../observe/probes.ts'
+import { EntryRing } from './entry-ring.ts'
 import type { ShardLogState } from './shard-log.ts'
 
 interface Share {
@@ -26,8 +28,20 @@ const recentShare = 1 / 16
  * would be evicted before they have moved to a segment, and the move would have to read them from the WAL.
  */
 const widenedFactor = 3
+/**
+ * The size of the ring, as a multiple of the limit. By default it then holds as much as a WAL file, so that moves
+ * to segments need not read the WAL.
+ */
+const ringFactor = 2
+/** A generation is the entries that were added one after the other, up to this fraction of the limit. */
+const generationShare = 1 / 16
+/** A log is busy if its cached entries take more than this fraction of the limit. They then stay out of the ring. */
+const busyShare = 1 / 16
+/** The logs drop the tail records of overwritten copies whenever this fraction of the ring has been written. */
+const sweepShare = 1 / 8
 
 export class EntryCache {
+  readonly ring: EntryRing
   readonly #bytesMax: number
   readonly #probe: NodeProbe
   readonly #evicted: (log: ShardLogState) => void
@@ -50,6 +64,15 @@ export class EntryCache {
    * hole can have thousands, which would otherwise use up the attempts of `trim` and keep other logs in memory too.
    */
   readonly #blocked = new Map<ShardLogState, Share>()
+  /** The last index of each log in the current generation. */
+  #current = new Map<ShardLogState, number>()
+  #currentBytes = 0
+  /** The last index of each log in the generation before, which goes into the ring when the current one is complete. */
+  #previous = new Map<ShardLogState, number>()
+  /** The position of the newest copy of each log that may still have tail records for copies. */
+  readonly #copied = new Map<ShardLogState, number>()
+  /** The end of the ring at the last sweep. */
+  #sweptAt = 0
 
   /** `evicted` is called after a log has lost entries, so that others who refer to them can drop them too. */
   constructor(
@@ -60,6 +83,7 @@ export class EntryCache {
     this.#evicted = evicted
     this.#bytesMax = bytesMax
     this.#probe = probe
+    this.ring = new EntryRing(Math.floor(ringFactor * bytesMax))
   }
 
   get bytes(): number {
@@ -81,6 +105,8 @@ export class EntryCache {
     this.#bytes += bytes
     this.#widenedForBytes = Math.max(this.#widenedForBytes - bytes, 0)
     this.#shares.push({ log, bytes })
+    this.#current.set(log, log.lastIndex)
+    this.#currentBytes += bytes
   }
 
   /** Accounts for entries that left memory other than by eviction, such as by truncation. */
@@ -96,7 +122,8 @@ export class EntryCache {
   dropped(log: ShardLogState): void {
     const { cachedBytes } = log
     this.removed(cachedBytes)
-    this.#blocked.delete(log)
+    for (const table of [this.#blocked, this.#current, this.#previous, this.#copied])
+      table.delete(log)
     this.#droppedBytes += cachedBytes + this.#takeEarly(log, Number.POSITIVE_INFINITY)
     if (this.#droppedBytes <= this.#bytesMax * droppedShare) return
     this.#droppedBytes = 0
@@ -112,16 +139,15 @@ export class EntryCache {
       log.cachedBytes > this.#bytesMax * recentShare &&
       log.cachedFrom <= log.settled.index
     ) {
-      const freed = log.evictOldest()
-      if (freed === 0) break
-      this.#bytes -= freed
-      this.#earlyBytes += freed
-      this.#early.set(log, (this.#early.get(log) ?? 0) + freed)
+      if (!this.#evictEarly(log)) break
     }
     if (log.cachedFrom > cachedFrom) this.#evicted(log)
   }
 
   trim(): void {
+    const copiesAll = this.#probe.provoke('storage.cache-copied')
+    if (copiesAll || this.#currentBytes > this.#bytesMax * generationShare)
+      this.#endGeneration(copiesAll ? Number.POSITIVE_INFINITY : this.#bytesMax * busyShare)
     let attempts = 0
     const bytesMax = this.#probe.provoke('storage.cache-emptied') ? 0 : this.limitBytes
     while (this.#bytes + this.#earlyBytes > bytesMax && attempts < attemptsMax) {
@@ -133,6 +159,45 @@ export class EntryCache {
       if (!this.#evict(share) && this.#requeue(share)) attempts += 1
       if (share.log.cachedFrom > cachedFrom) this.#evicted(share.log)
       this.#compact()
+    }
+  }
+
+  /** Evicts a log's oldest entry before its share is due. Returns false if the entry cannot be evicted yet. */
+  #evictEarly(log: ShardLogState, ring?: EntryRing): boolean {
+    const freed = log.evictOldest(ring)
+    if (freed === 0) return false
+    this.#bytes -= freed
+    this.#earlyBytes += freed
+    this.#early.set(log, (this.#early.get(log) ?? 0) + freed)
+    return true
+  }
+
+  /** Moves the previous generation into the ring, except for the logs that have cached more than `busyBytes`. */
+  #endGeneration(busyBytes: number): void {
+    const due = this.#previous
+    this.#previous = this.#current
+    this.#current = new Map()
+    this.#currentBytes = 0
+    for (const [log, index] of due) {
+      if (log.cachedBytes > busyBytes) continue
+      const { cachedFrom } = log
+      while (log.cachedFrom <= index && this.#evictEarly(log, this.ring));
+      // Entries that are not committed yet get another chance with the next generation.
+      const isLeft = log.cachedFrom <= Math.min(index, log.lastIndex)
+      if (isLeft && !this.#previous.has(log)) this.#previous.set(log, index)
+      if (log.cachedFrom === cachedFrom) continue
+      this.#copied.set(log, this.ring.end - 1)
+      this.#evicted(log)
+    }
+    if (this.ring.end - this.#sweptAt >= this.ring.sizeBytes * sweepShare) this.#sweep()
+  }
+
+  /** Drops the tail records of overwritten copies. A log that has become idle would otherwise keep them forever. */
+  #sweep(): void {
+    this.#sweptAt = this.ring.end
+    for (const [log, position] of this.#copied) {
+      log.trimTail()
+      if (!this.ring.has(position)) this.#copied.delete(log)
     }
   }
 

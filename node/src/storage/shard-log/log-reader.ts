@@ -1,7 +1,7 @@
-// Reads a shard's log from memory, or else from the WAL or a segment through the gate for
-// background IO. The header, payload and chain of every entry from disk are verified, so damage
-// never spreads to a peer or a reader. A read returns entries from memory or from a single file, so
-// it may return fewer than were requested.
+// Reads a shard's log from memory, which includes the ring of copies, or else from the WAL or a
+// segment through the gate for background IO. The header, payload and chain of every entry from
+// disk are verified, so damage never spreads to a peer or a reader. A read returns entries from
+// memory or from a single file, so it may return fewer than were requested.
 import { allocate, QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import { invariant, required } from '../../observe/invariants.ts'
@@ -87,7 +87,8 @@ export class LogReader {
     const hole = index === undefined ? undefined : log.damaged.at(index)
     const record = index === undefined ? undefined : log.tail.get(index)
     if (hole !== undefined) done(holeError(hole), log.base, [])
-    else if (index !== undefined && index >= log.cachedFrom) readMemory(log, index, limit, done)
+    else if (record !== undefined && (record.index >= log.cachedFrom || log.isInRing(record)))
+      readMemory(log, record.index, limit, done)
     else if (record?.file !== undefined) this.#readWal(log, record, record.file, limit, done)
     else this.#readSegment(log, from, limit, done)
   }
@@ -407,17 +408,20 @@ class Collector {
   }
 }
 
+/** Reads the entries that are in the ring, and then the cached ones. All entries from `index` on must be in one of them. */
 function readMemory(log: ShardLogState, index: number, limit: ReadLimit, done: ReadDone): void {
-  const entries: LogEntry[] = []
+  const copies: TailRecord[] = []
+  const cached: LogEntry[] = []
   let bytes = 0
   const last = Math.min(limit.index, log.lastIndex)
   for (let each = index; each <= last; each += 1) {
-    const entry = log.tail.entryAt(each)
-    if (entry.missing === true) break
-    bytes += entry.sizeBytes
-    if (entries.length > 0 && bytes > limit.bytes) break
-    entries.push(entry)
+    const record = log.tail.at(each)
+    bytes += record.sizeBytes
+    if (record.isMissing || (each > index && bytes > limit.bytes)) break
+    if (each >= log.cachedFrom) cached.push(log.tail.entryAt(each))
+    else copies.push(record)
   }
+  const entries = copies.length === 0 ? cached : log.owner.ring.read(copies).concat(cached)
   done(undefined, log.markBefore(index), entries)
 }
 

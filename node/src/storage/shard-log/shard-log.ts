@@ -22,6 +22,7 @@ import type {
   TimestampSpan,
 } from '../log/log-view.ts'
 import type { Segment } from '../log-files/segment.ts'
+import { type EntryRing, notInRing } from './entry-ring.ts'
 import { LogHoles } from './log-holes.ts'
 import { type LogReader, storedBetween } from './log-reader.ts'
 import { Tail, type TailRecord } from './tail.ts'
@@ -40,6 +41,7 @@ export interface MovedConfiguration {
 /** The services that a log needs from storage. */
 export interface LogOwner {
   readonly reader: LogReader
+  readonly ring: EntryRing
   /** Reports a newly found hole. */
   holeFound(log: ShardLogState, hole: LogHole): void
   /** Reports that more entries are committed or durable, so a move to a segment may be due. */
@@ -104,6 +106,11 @@ export class ShardLogState implements ShardLog {
   #settled: LogMark
   /** The first index in memory. Invariant: all entries from here to `lastIndex` are in memory. */
   #cachedFrom: number
+  /**
+   * The last index that was evicted without a copy. Older copies are given up, because they would keep the tail from
+   * being trimmed for as long as nothing else is added to the ring.
+   */
+  #lastUncopied = 0
   /** The size of the entries after `#settled`. */
   #tailBytes = 0
   #owner: LogOwner | undefined
@@ -350,22 +357,27 @@ export class ShardLogState implements ShardLog {
     }
     this.#settled = mark
     this.rolls = this.rolls.filter((roll) => roll > mark.index)
-    this.#trim()
+    this.trimTail()
   }
 
-  /** Evicts the oldest cached entry. Returns the memory freed, or 0 if it cannot be evicted yet. */
-  evictOldest(): number {
+  /**
+   * Evicts the oldest cached entry, and copies it into `ring` if one is given. Returns the memory freed, or 0 if the
+   * entry cannot be evicted yet.
+   */
+  evictOldest(ring?: EntryRing): number {
     const index = this.#cachedFrom
     if (index > this.durableIndex || index > this.commitIndex) return 0
     const record = this.tail.at(index)
     if (record.isMissing) return 0
     const entry = this.tail.entryAt(index)
     this.#keepConfiguration(entry)
+    record.ringPosition = ring?.add(entry) ?? notInRing
+    if (record.ringPosition === notInRing) this.#lastUncopied = index
     record.entry = undefined
     this.#cachedFrom += 1
     const freed = memoryOf(entry)
     this.cachedBytes -= freed
-    this.#trim()
+    this.trimTail()
     return freed
   }
 
@@ -378,10 +390,17 @@ export class ShardLogState implements ShardLog {
     if (index <= this.#cachedFrom) this.configuration = { index, term, configuration }
   }
 
-  /** Drops the tail's records for entries that are in a segment and no longer in memory. */
-  #trim(): void {
+  /** Drops the tail's records for entries that are in a segment, and neither in memory nor in the ring. */
+  trimTail(): void {
+    const { tail } = this
     const keepFrom = Math.min(this.#settled.index + 1, this.#cachedFrom)
-    while (this.tail.firstIndex < keepFrom) this.tail.removeFirst()
+    while (tail.firstIndex < keepFrom && !this.isInRing(tail.at(tail.firstIndex)))
+      tail.removeFirst()
+  }
+
+  /** Returns true if the record's entry has been evicted, and can be read from the ring. */
+  isInRing({ index, ringPosition }: TailRecord): boolean {
+    return index > this.#lastUncopied && this.#owner?.ring.has(ringPosition) === true
   }
 
   /** Advances the log start after whole segments have been removed from the manifest. */

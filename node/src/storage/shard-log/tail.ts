@@ -6,10 +6,13 @@ import { required } from '../../observe/invariants.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 import type { LogMark } from '../log/log-view.ts'
 import type { WalFile } from '../log-files/wal-file.ts'
+import { notInRing } from './entry-ring.ts'
 
 export class TailRecord implements LogMark {
-  /** The entry, or undefined once it is evicted. It must then be read from the WAL or a segment. */
+  /** The entry, or undefined once it is evicted. It must then be read from the ring, the WAL or a segment. */
   entry: LogEntry | undefined
+  /** The position of the evicted entry's copy in the ring, which may have been overwritten since. */
+  ringPosition: number = notInRing
   /** The repaired entry that will replace a missing one, while it is being written. */
   coming: LogEntry | undefined
   readonly index: number
@@ -80,8 +83,8 @@ const compactFrom = 1024
 
 export class Tail {
   before: LogMark
-  #records: TailRecord[] = []
-  /** The number of records at the front of `#records` that have been removed. */
+  #records: (TailRecord | undefined)[] = []
+  /** The number of records at the front of `#records` that have been removed. Their slots are empty. */
   #removed = 0
 
   constructor(before: LogMark) {
@@ -126,7 +129,7 @@ export class Tail {
   /** Removes and returns the records above the index, oldest first. */
   truncateAfter(index: number): TailRecord[] {
     const keep = Math.max(index - this.before.index, 0)
-    return this.#records.splice(this.#removed + keep)
+    return this.#records.splice(this.#removed + keep).filter((record) => record !== undefined)
   }
 
   /** Recomputes the end offsets from `from` on, after missing entries have been filled. */
@@ -153,6 +156,7 @@ export class Tail {
 
   removeFirst(): void {
     this.before = markOf(this.at(this.firstIndex))
+    this.#records[this.#removed] = undefined
     this.#removed += 1
     if (this.#removed >= compactFrom && this.#removed * 2 >= this.#records.length) {
       this.#records = this.#records.slice(this.#removed)

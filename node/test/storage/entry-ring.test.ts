@@ -1,0 +1,144 @@
+import { joinChunks } from '@quorate/protocol'
+import fc from 'fast-check'
+import { describe, expect, test } from 'vitest'
+import type { LogEntry } from '../../src/storage/log/log-entry.ts'
+import { logBeginMark } from '../../src/storage/log/log-view.ts'
+import { EntryRing, notInRing } from '../../src/storage/shard-log/entry-ring.ts'
+import type { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
+import { Tail } from '../../src/storage/shard-log/tail.ts'
+import { countAlive } from './count-alive.ts'
+import { makeMark, makeRecords, TestNode } from './harness.ts'
+
+const kib = 1024
+
+function contentOf(entries: readonly LogEntry[]) {
+  return entries.map(({ payload, ...fields }) => ({
+    ...fields,
+    payload: Buffer.from(joinChunks(payload)).toString('base64'),
+  }))
+}
+
+describe('the ring', () => {
+  test('returns every copy that it claims to have, and later copies do not change what was read', () => {
+    const sizes = fc.array(fc.integer({ min: 0, max: 6 * kib }), { minLength: 1, maxLength: 40 })
+    const property = fc.property(sizes, (valueSizes) => {
+      const ring = new EntryRing(10_000)
+      const mark = makeMark(logBeginMark, 1)
+      const copies: (LogEntry & { ringPosition: number })[] = []
+      const reads: [LogEntry[], LogEntry[]][] = []
+      const entries = [mark, ...makeRecords(mark, 0, valueSizes, 1)]
+      for (const entry of entries) {
+        copies.push({ ...entry, ringPosition: ring.add(entry) })
+        const kept = copies.filter(({ ringPosition }) => ring.has(ringPosition))
+        expect(kept.at(-1)?.index).toBe(entry.index)
+        reads.push([ring.read(kept), entries.slice(copies.length - kept.length, copies.length)])
+      }
+      for (const [read, expected] of reads) expect(contentOf(read)).toEqual(contentOf(expected))
+    })
+    fc.assert(property, { seed: 69, numRuns: 60 })
+  })
+
+  test('refuses an entry that is larger than itself, and keeps its other copies', () => {
+    const ring = new EntryRing(4 * kib)
+    const [small, large] = makeRecords(logBeginMark, 0, [10, 4 * kib], 1)
+    const position = ring.add(small!)
+    expect(ring.add(large!)).toBe(notInRing)
+    expect([ring.has(position), ring.has(notInRing)]).toEqual([true, false])
+  })
+})
+
+describe('a node with many active logs', () => {
+  const cacheBytesMax = 256 * kib
+  const keys = Array.from({ length: 16 }, (_, number) => `${number + 1}-0`)
+
+  function openNode(name: string): TestNode {
+    const node = new TestNode(name, { walFileBytes: 512 * kib, cacheBytesMax }).open()
+    for (const number of keys.keys()) node.create(number + 1, 1000 + number)
+    return node
+  }
+
+  /** Commits `rounds` entries of about 2 KiB to each log in turn, and returns the entries of the first log. */
+  function write(node: TestNode, rounds: number, to: readonly string[] = keys): LogEntry[] {
+    const written: LogEntry[] = []
+    for (let round = 0; round < rounds; round += 1) {
+      for (const key of to) {
+        const [entry] = node.append([2000], 1, key)
+        node.log(key).commit(entry!.index)
+        if (key === to[0]) written.push(entry!)
+      }
+    }
+    return written
+  }
+
+  /** Returns the entries that a read delivers before the simulated disk can answer, or undefined if it needs the disk. */
+  function readAtOnce(node: TestNode, from: { index: number } | { offset: number }) {
+    let read: readonly LogEntry[] | undefined
+    const log = node.log(keys[0])
+    log.read(from, { index: log.lastIndex, bytes: 1024 * kib }, (_error, _previous, entries) => {
+      read = entries
+    })
+    return read && contentOf(read)
+  }
+
+  function tailLength(node: TestNode): number {
+    const { tail } = node.log(keys[0]) as ShardLogState
+    return tail.lastIndex - tail.before.index
+  }
+
+  test('lets go of the buffers of its entries long before the cache is full', () => {
+    const node = openNode('early')
+    write(node, 30)
+    expect(node.storage.metrics().cachedBytes).toBeLessThan(cacheBytesMax / 5)
+    expect(node.storage.metrics().ringBytes).toBe(2 * cacheBytesMax)
+  })
+
+  test('serves more recent entries than the cache holds without the disk, by index and by offset', () => {
+    const node = openNode('recent')
+    const written = write(node, 30)
+    // These are the entries of 14 rounds, which have 470 KiB in all logs.
+    const recent = written.slice(-14)
+    expect(readAtOnce(node, { index: recent[0]!.index })).toEqual(contentOf(recent))
+    expect(readAtOnce(node, { offset: recent[0]!.baseOffset })).toEqual(contentOf(recent))
+    expect(readAtOnce(node, { index: written[0]!.index })).toBeUndefined()
+    expect(contentOf(node.readAll(keys[0]))).toEqual(contentOf(written))
+  })
+
+  test('copies an entry that was committed late, and none that can still be truncated', () => {
+    const node = openNode('late')
+    const [entry] = node.append([2000], 1, keys[0])
+    const log = node.log(keys[0])
+    write(node, 2, keys.slice(1))
+    expect(log.base.index).toBe(entry!.index - 1)
+    log.commit(entry!.index)
+    write(node, 1, keys.slice(1))
+    expect(log.base.index).toBe(entry!.index)
+    expect(readAtOnce(node, { index: entry!.index })).toEqual(contentOf([entry!]))
+  })
+
+  test('forgets the copies of an idle log once they are overwritten', () => {
+    const node = openNode('idle')
+    write(node, 10)
+    write(node, 30, keys.slice(1))
+    expect(tailLength(node)).toBe(0)
+  })
+
+  test('does not let old copies keep the tail of a log that has become the only busy one', () => {
+    const node = openNode('busy')
+    write(node, 4)
+    const { ringBytes } = node.storage.metrics()
+    const written = write(node, 1000, keys.slice(0, 1))
+    expect(node.storage.metrics().ringBytes).toBeLessThan(ringBytes + cacheBytesMax / 5)
+    expect(tailLength(node.run(1000))).toBeLessThan(100)
+    expect(contentOf(node.readAll(keys[0]).slice(4))).toEqual(contentOf(written))
+  })
+})
+
+test('a tail does not keep the records that it has removed', async () => {
+  const tail = new Tail(logBeginMark)
+  const records = makeRecords(logBeginMark, 0, new Array(100).fill(1), 1).map(
+    (entry) => new WeakRef(tail.append(entry)),
+  )
+  while (tail.firstIndex < tail.lastIndex) tail.removeFirst()
+  expect(await countAlive(records)).toBe(1)
+  expect(tail.last.index).toBe(100)
+})
