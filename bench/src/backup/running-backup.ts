@@ -91,10 +91,14 @@ export interface StoredJournalObject {
   readonly storedMs: number
 }
 
+/** Returns the directory in which rclone keeps the journal's objects. */
+export function journalFolder({ store, storeFolder, prefix }: BenchBucket): string {
+  return join(storeFolder, 'data', store.bucket, prefix, 'journal')
+}
+
 /** Lists the journal's objects, oldest first. It looks at rclone's files, because a listing would make rclone hash them. */
-export function journalObjects({ store, storeFolder, prefix }: BenchBucket): StoredJournalObject[] {
-  const journal = join(storeFolder, 'data', store.bucket, prefix, 'journal')
-  return globSync(`${journal}/*/*`)
+export function journalObjects(to: BenchBucket): StoredJournalObject[] {
+  return globSync(`${journalFolder(to)}/*/*`)
     .sort()
     .flatMap((path) => {
       const [name, stat] = [basename(path), statSync(path, { throwIfNoEntry: false })]

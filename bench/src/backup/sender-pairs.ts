@@ -1,8 +1,6 @@
 // Measures what a continuous backup, or its baseline program, costs senders. Each pair has one interval in which it
 // runs, and directly afterwards one in which it is paused. The speed of a shared machine changes too much to compare
 // periods that are further apart.
-import { rmSync } from 'node:fs'
-import { appendFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { signalAll } from '../process-usage.ts'
 import {
@@ -12,7 +10,7 @@ import {
   journalObjects,
   RunningBackup,
 } from './running-backup.ts'
-import { startBaseline } from './running-baseline.ts'
+import { startBaseline, startDiscarding } from './side-programs.ts'
 import { type Measure, recordBytes, type Turn, type TurnTarget, whileSending } from './turn.ts'
 
 export interface IntervalPair {
@@ -24,7 +22,6 @@ export interface IntervalPair {
 
 const intervalMs = everySeconds * 1000
 const catchUpMsMax = 30_000
-const touchedBytes = 7 * 1024 ** 3
 
 export async function backupPairs(
   target: TurnTarget,
@@ -32,12 +29,12 @@ export async function backupPairs(
   perSecond: number,
   count: number,
 ): Promise<IntervalPair[]> {
-  await touchMemory(to)
   const backup = await RunningBackup.start(target.cluster, to)
-  return takePairs(target, to, perSecond, count, backup, async (measure) => {
+  const discarding = await startDiscarding(to)
+  return takePairs(target, to, perSecond, count, [backup, discarding], async (measure) => {
     await awaitSteadyRounds(to)
     const endMs = Date.now() + intervalMs
-    const pair = await measurePair(measure, [backup.pid])
+    const pair = await measurePair(measure, [backup.pid, ...discarding.pids])
     return { ...pair, endAgeMs: ageAt(journalObjects(to), 0, endMs) }
   })
 }
@@ -48,9 +45,8 @@ export async function baselinePairs(
   perSecond: number,
   count: number,
 ): Promise<IntervalPair[]> {
-  await touchMemory(to)
   const baseline = await startBaseline(to, perSecond * recordBytes)
-  return takePairs(target, to, perSecond, count, baseline, async (measure) => {
+  return takePairs(target, to, perSecond, count, [baseline], async (measure) => {
     // Both processes fire their overdue timers as soon as they are resumed. The measurement begins after that extra work.
     await sleep(intervalMs / 2)
     return measurePair(measure, baseline.pids)
@@ -63,7 +59,7 @@ function takePairs(
   to: BenchBucket,
   perSecond: number,
   count: number,
-  running: { kill(): Promise<void> },
+  running: readonly { kill(): Promise<void> }[],
   takePair: (measure: Measure) => Promise<IntervalPair>,
 ): Promise<IntervalPair[]> {
   const takeAll = async (measure: Measure): Promise<IntervalPair[]> => {
@@ -72,7 +68,7 @@ function takePairs(
     return pairs
   }
   const finish = async (): Promise<void> => {
-    await running.kill()
+    for (const program of running) await program.kill()
     await to.store.removeAll()
   }
   return whileSending(target, perSecond, takeAll, { leadInMs: 2 * intervalMs, finish })
@@ -86,16 +82,6 @@ async function measurePair(measure: Measure, pids: readonly number[]): Promise<I
   } finally {
     signalAll(pids, 'SIGCONT')
   }
-}
-
-/**
- * Uses and frees as much memory as a turn needs. A virtual machine can return unused memory to its host, and the next
- * use then costs about three times as much CPU time. A backup needs more memory, so it would mostly pay that.
- */
-async function touchMemory({ temporaryFolder }: BenchBucket): Promise<void> {
-  const [path, block] = [`${temporaryFolder}/touched`, new Uint8Array(8 * 1024 ** 2)]
-  for (let bytes = 0; bytes < touchedBytes; bytes += block.byteLength) await appendFile(path, block)
-  rmSync(path)
 }
 
 /**
