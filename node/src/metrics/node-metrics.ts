@@ -241,7 +241,7 @@ function registerStorageMetrics(metrics: Metrics, storage: Storage): void {
     () => storage.metrics().pendingBytes,
   )
   counter('segment_bytes', 'Bytes written to segment files.', () => storage.metrics().segmentBytes)
-  gauge('log_cache_bytes', 'Bytes of log entries cached in memory.', () => {
+  gauge('log_cache_bytes', 'Bytes of log entries in the cache and in its ring buffer.', () => {
     const { cachedBytes, ringBytes } = storage.metrics()
     return cachedBytes + ringBytes
   })

@@ -110,7 +110,7 @@ export const nodeProbes = {
     'storage.wal-file-early': 'a half-full WAL file is treated as full',
     'storage.move-early': 'entries move to a segment although their WAL file is not full',
     'storage.move-piece-small': 'entries move to their segment in writes of only a few blocks',
-    'storage.cache-copied': 'entries move from memory into the ring of copies at once',
+    'storage.cache-copied': 'entries are evicted from the cache into the ring buffer at once',
     'storage.cache-emptied': 'entries leave memory although there is room',
     'background.checkpoint': 'checkpoint maintenance fails',
     'background.clock': 'comparing the clocks of the nodes fails',

@@ -1,8 +1,8 @@
 import { joinChunks } from '@quorate/protocol'
 import fc from 'fast-check'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
-import { logBeginMark } from '../../src/storage/log/log-view.ts'
+import { logBeginMark, type ReadDone } from '../../src/storage/log/log-view.ts'
 import { EntryRing, notInRing } from '../../src/storage/shard-log/entry-ring.ts'
 import type { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
 import { Tail } from '../../src/storage/shard-log/tail.ts'
@@ -51,8 +51,8 @@ describe('a node with many active logs', () => {
   const cacheBytesMax = 256 * kib
   const keys = Array.from({ length: 16 }, (_, number) => `${number + 1}-0`)
 
-  function openNode(name: string): TestNode {
-    const node = new TestNode(name, { walFileBytes: 512 * kib, cacheBytesMax }).open()
+  function openNode(name: string, options = {}): TestNode {
+    const node = new TestNode(name, { walFileBytes: 512 * kib, cacheBytesMax, ...options }).open()
     for (const number of keys.keys()) node.create(number + 1, 1000 + number)
     return node
   }
@@ -113,6 +113,79 @@ describe('a node with many active logs', () => {
     write(node, 1, keys.slice(1))
     expect(log.base.index).toBe(entry!.index)
     expect(readAtOnce(node, { index: entry!.index })).toEqual(contentOf([entry!]))
+  })
+
+  test("reads copies into the caller's memory", () => {
+    const node = openNode('allocate')
+    const [entry] = write(node, 4)
+    const memory = new Uint8Array(64 * kib)
+    const limit = {
+      index: entry!.index,
+      bytes: 1,
+      allocate: (bytes: number) => memory.subarray(0, bytes),
+    }
+    const [, , [read]] = node.wait<Parameters<ReadDone>>((done) =>
+      node.log(keys[0]).read({ index: entry!.index }, limit, done),
+    )
+    expect(read!.payload.pieces[0]!.buffer).toBe(memory.buffer)
+    expect(contentOf([read!])).toEqual(contentOf([entry!]))
+  })
+
+  test.each([
+    ['ring buffer', keys],
+    ['cache', keys.slice(0, 1)],
+  ])('repairs damage in a segment although the entry is still in the %s', (place, to) => {
+    const node = openNode('scrub', { scrubCycleMs: 5000, scrubBytesPerSecond: 1e9 })
+    const log = node.log(keys[0]) as ShardLogState
+    log.roll(4)
+    const written = write(node, 4, to)
+    node.run(1000)
+    expect(log.isInRing(log.tail.at(2)) ? 'ring buffer' : 'cache').toBe(place)
+    const at = 4096 + written[0]!.sizeBytes + 200
+    node.disk.damage.apply({ kind: 'flip', path: log.segmentList[0]!.path, at })
+    node.run(15_000)
+    expect(log.holes()).toMatchObject([{ where: 'segment', firstIndex: 2, lastIndex: 2 }])
+    expect(readAtOnce(node, { index: 1 })).toEqual(contentOf(written.slice(0, 1)))
+    node.wait((done) => node.storage.repair(keys[0]!, log.holes()[0]!, [written[1]!], done))
+    expect(contentOf(node.crash('power').open().readAll(keys[0]))).toEqual(contentOf(written))
+  })
+
+  test('makes no hole of a damaged entry in the WAL that the ring buffer still has', () => {
+    const node = openNode('spared')
+    const log = node.log(keys[0]) as ShardLogState
+    // These entries are adjacent in the WAL, so a read of the first goes on to the second.
+    const written = node.append([2000, 2000], 1, keys[0])
+    log.commit(2)
+    write(node, 2, keys.slice(1))
+    while (log.isInRing(log.tail.at(1))) log.owner.ring.add(written[0]!)
+    const second = log.tail.at(2)
+    expect(log.isInRing(second)).toBe(true)
+    node.disk.damage.apply({ kind: 'flip', path: second.file!.path, at: second.position + 200 })
+    const limit = { index: 2, bytes: 64 * kib }
+    const [error] = node.wait<Parameters<ReadDone>>((done) => log.read({ index: 1 }, limit, done))
+    expect([error, node.holes]).toEqual([undefined, []])
+    expect(contentOf(node.readAll(keys[0]))).toEqual(contentOf(written))
+  })
+
+  test('drops a hole in the WAL if a move had already taken the entry from memory', () => {
+    const node = openNode('moved-hole')
+    const log = node.log(keys[0]) as ShardLogState
+    const written = write(node, 6)
+    const first = log.tail.at(1)
+    const read = log.read.bind(log)
+    // Directly after the move's read, the copy is overwritten, and another reader finds damage in the WAL.
+    vi.spyOn(log, 'read').mockImplementationOnce((from, limit, done) => {
+      read(from, limit, done)
+      while (log.isInRing(first)) log.owner.ring.add(written[0]!)
+      node.disk.damage.apply({ kind: 'flip', path: first.file!.path, at: first.position + 200 })
+      read({ index: 1 }, { index: 1, bytes: 1 }, () => {})
+    })
+    log.roll(4)
+    log.owner.committed(log)
+    node.run(1000)
+    expect(node.holes).toMatchObject([{ where: 'wal', firstIndex: 1 }])
+    expect(log.holes()).toEqual([])
+    expect(contentOf(node.readAll(keys[0]))).toEqual(contentOf(written))
   })
 
   test('forgets the copies of an idle log once they are overwritten', () => {

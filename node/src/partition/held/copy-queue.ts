@@ -275,8 +275,8 @@ export function* readHeld(
 }
 
 /**
- * Removes spans from the end of the list, reads them, and passes each entry to `take`. `isKept` means that the entry was in
- * memory. A failed read empties the list, which also stops the other tasks that share it.
+ * Removes spans from the end of the list, reads them, and passes each entry to `take`. `isKept` means that the entry is in
+ * the cache. A failed read empties the list, which also stops the other tasks that share it.
  */
 function* readSpans(
   log: LeaderContext['host']['log'],
@@ -286,15 +286,13 @@ function* readSpans(
   for (let span = spans.pop(); span !== undefined; span = spans.pop()) {
     const from = { index: Math.min(...span) }
     const limit = { index: Math.max(...span), bytes: readBytes }
-    const [entries, isKept] = yield* waitFor<[readonly LogEntry[], boolean]>((resume) => {
-      let isInline = true
-      log.read(from, limit, (_error, _previous, read) => resume([read, isInline]))
-      isInline = false
-    })
+    const entries = yield* waitFor<readonly LogEntry[]>((resume) =>
+      log.read(from, limit, (_error, _previous, read) => resume(read)),
+    )
     const before = span.length
     for (const entry of entries) {
       if (entry.index !== span[0] || entry.type !== EntryType.compound) continue
-      take(entry, isKept)
+      take(entry, entry.index > log.base.index)
       span.shift()
     }
     if (span.length === before) spans.length = 0

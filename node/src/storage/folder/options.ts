@@ -22,9 +22,8 @@ export interface StorageOptions {
   /** Free disk space below which new records are refused. 0 turns the check off. Default 256 MiB. */
   readonly diskReserveBytes?: number
   /**
-   * Memory for caching the committed entries of all replicas. It is tripled while large records arrive. A node with
-   * many active partitions uses little of it, and keeps their entries in a ring buffer of twice this size instead. Default
-   * 32 MiB, or less on a node with little memory.
+   * Memory for caching the committed entries of all replicas. It is tripled while large records arrive. A node also
+   * keeps copies of older entries in a ring buffer of twice this size. Default 32 MiB, or less on a node with little memory.
    */
   readonly cacheBytesMax?: number
   /** Size of the WAL's write backlog at which new records are refused. Default 64 MiB, or less on a node with little memory. */

@@ -23,7 +23,10 @@ export interface ReadLimit {
   readonly index: number
   /** The maximum number of bytes to read. The first entry is returned even if it is larger. */
   readonly bytes: number
-  /** Provides the memory for reading a segment. Only the returned entries refer to it, so the caller may reuse it later. */
+  /**
+   * Provides the memory for reading a segment or the ring buffer. Only the returned entries refer to it, so the caller may
+   * reuse it later.
+   */
   readonly allocate?: ((byteLength: number) => Uint8Array) | undefined
 }
 

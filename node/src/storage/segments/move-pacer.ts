@@ -44,7 +44,7 @@ export class MovePacer {
 
   /**
    * The size of the next write, in whole blocks. It grows with the load, because each write takes at least one turn of
-   * the event loop. A move that falls behind finds its entries evicted from the cache, and must read them from the WAL.
+   * the event loop. A move that falls behind no longer finds its entries in memory, and must read them from the WAL.
    */
   get pieceBytes(): number {
     if (this.isUrgent) return movePieceBytesMax

@@ -4,8 +4,9 @@
 //
 // Most entries are evicted much earlier, so that their buffers die young and a minor garbage
 // collection frees them. Only a full collection can free the buffers that have passed through the
-// whole cache. A busy log's entries are evicted soon after they have moved to a segment. The other
-// logs move only when a WAL file is full, so their entries are copied into a ring (entry-ring.ts).
+// whole cache. A busy log (see `busyShare`) moves its entries to a segment early, and they are
+// evicted soon afterwards. The entries of other logs move only when their WAL file is full, so they
+// are copied into a ring buffer (entry-ring.ts) when they are evicted.
 import type { NodeProbe } from '../../observe/probes.ts'
 import { EntryRing } from './entry-ring.ts'
 import type { ShardLogState } from './shard-log.ts'
@@ -33,9 +34,9 @@ const widenedFactor = 3
  * to segments need not read the WAL.
  */
 const ringFactor = 2
-/** A generation is the entries that were added one after the other, up to this fraction of the limit. */
-const generationShare = 1 / 16
-/** A log is busy if its cached entries take more than this fraction of the limit. They then stay out of the ring. */
+/** Entries are copied into the ring in rounds. A round ends when this fraction of the limit has been added. */
+const roundShare = 1 / 16
+/** A log is busy if its cached entries take more than this fraction of the limit. They are not copied, because they move soon. */
 const busyShare = 1 / 16
 /** The logs drop the tail records of overwritten copies whenever this fraction of the ring has been written. */
 const sweepShare = 1 / 8
@@ -64,10 +65,10 @@ export class EntryCache {
    * hole can have thousands, which would otherwise use up the attempts of `trim` and keep other logs in memory too.
    */
   readonly #blocked = new Map<ShardLogState, Share>()
-  /** The last index of each log in the current generation. */
+  /** The last index of each log that has added entries in the current round. */
   #current = new Map<ShardLogState, number>()
   #currentBytes = 0
-  /** The last index of each log in the generation before, which goes into the ring when the current one is complete. */
+  /** The last index of each log in the previous round. The entries up to it are copied when the current round ends. */
   #previous = new Map<ShardLogState, number>()
   /** The position of the newest copy of each log that may still have tail records for copies. */
   readonly #copied = new Map<ShardLogState, number>()
@@ -146,8 +147,8 @@ export class EntryCache {
 
   trim(): void {
     const copiesAll = this.#probe.provoke('storage.cache-copied')
-    if (copiesAll || this.#currentBytes > this.#bytesMax * generationShare)
-      this.#endGeneration(copiesAll ? Number.POSITIVE_INFINITY : this.#bytesMax * busyShare)
+    if (copiesAll || this.#currentBytes > this.#bytesMax * roundShare)
+      this.#endRound(copiesAll ? Number.POSITIVE_INFINITY : this.#bytesMax * busyShare)
     let attempts = 0
     const bytesMax = this.#probe.provoke('storage.cache-emptied') ? 0 : this.limitBytes
     while (this.#bytes + this.#earlyBytes > bytesMax && attempts < attemptsMax) {
@@ -172,8 +173,8 @@ export class EntryCache {
     return true
   }
 
-  /** Moves the previous generation into the ring, except for the logs that have cached more than `busyBytes`. */
-  #endGeneration(busyBytes: number): void {
+  /** Evicts the previous round's entries into the ring, except those of logs that have cached more than `busyBytes`. */
+  #endRound(busyBytes: number): void {
     const due = this.#previous
     this.#previous = this.#current
     this.#current = new Map()
@@ -182,7 +183,7 @@ export class EntryCache {
       if (log.cachedBytes > busyBytes) continue
       const { cachedFrom } = log
       while (log.cachedFrom <= index && this.#evictEarly(log, this.ring));
-      // Entries that are not committed yet get another chance with the next generation.
+      // Entries that are not committed yet get another chance in the next round.
       const isLeft = log.cachedFrom <= Math.min(index, log.lastIndex)
       if (isLeft && !this.#previous.has(log)) this.#previous.set(log, index)
       if (log.cachedFrom === cachedFrom) continue

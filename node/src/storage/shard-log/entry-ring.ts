@@ -12,10 +12,10 @@ import {
 } from '../log/entry-format.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 
-/** The space that even a small copy takes. It limits the number of copies, each of which keeps a record on the heap. */
+/** The minimum space for a copy. It limits the number of copies, because each needs a `TailRecord` on the heap. */
 const slotBytesMin = 1024
 
-/** The place of a copy. Positions only grow, and the offset in the buffer is the remainder. */
+/** The place of a copy. Positions only grow, so the offset in the buffer is `ringPosition` modulo the size of the ring. */
 export interface RingCopy {
   readonly index: number
   readonly sizeBytes: number
@@ -70,11 +70,14 @@ export class EntryRing {
   }
 
   /** Returns the entries of these copies, whose payloads share one new buffer. `has` must be true for each copy. */
-  read(copies: readonly RingCopy[]): LogEntry[] {
+  read(
+    copies: readonly RingCopy[],
+    allocateBytes: (byteLength: number) => Uint8Array = allocate,
+  ): LogEntry[] {
     const buffer = this.#buffer
     invariant(buffer !== undefined, 'a ring with copies has a buffer')
     const view = viewOf(buffer)
-    const payloads = allocate(
+    const payloads = allocateBytes(
       copies.reduce((sum, { sizeBytes }) => sum + sizeBytes - entryHeaderBytes, 0),
     )
     let usedBytes = 0

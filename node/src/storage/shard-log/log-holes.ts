@@ -148,7 +148,7 @@ export class LogHoles {
     this.changed()
   }
 
-  /** Removes an entry's placeholder, because its bytes in the WAL turned out to be readable. */
+  /** Removes an entry's placeholder, because its bytes in the WAL turned out to be readable, or a segment has it now. */
   removeInWal(index: number): void {
     this.#log.tail.at(index).entry = undefined
     this.changed()

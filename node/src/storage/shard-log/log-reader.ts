@@ -1,4 +1,4 @@
-// Reads a shard's log from memory, which includes the ring of copies, or else from the WAL or a
+// Reads a shard's log from memory (the cache or the ring buffer), or else from the WAL or a
 // segment through the gate for background IO. The header, payload and chain of every entry from
 // disk are verified, so damage never spreads to a peer or a reader. A read returns entries from
 // memory or from a single file, so it may return fewer than were requested.
@@ -87,22 +87,22 @@ export class LogReader {
     const hole = index === undefined ? undefined : log.damaged.at(index)
     const record = index === undefined ? undefined : log.tail.get(index)
     if (hole !== undefined) done(holeError(hole), log.base, [])
-    else if (record !== undefined && (record.index >= log.cachedFrom || log.isInRing(record)))
-      readMemory(log, record.index, limit, done)
+    else if (index !== undefined && log.isInMemory(index)) readMemory(log, index, limit, done)
     else if (record?.file !== undefined) this.#readWal(log, record, record.file, limit, done)
     else this.#readSegment(log, from, limit, done)
   }
 
   /**
-   * Checks a suspect range by reading one entry: the first that is not already in a hole. If that
-   * entry is unreadable, the read records a hole for repair.
+   * Checks a suspect range of a segment by reading one entry: the first that is not already in a hole. If that entry is
+   * unreadable, the read records a hole for repair. It always reads the file, because a copy in memory would hide the damage.
    */
   findHoles(log: ShardLogState, firstIndex: number, lastIndex: number): void {
     let index = firstIndex
     for (let hole = log.damaged.at(index); hole !== undefined; hole = log.damaged.at(index)) {
       index = hole.lastIndex + 1
     }
-    if (index <= lastIndex) this.read(log, { index }, { index, bytes: 1 }, () => {})
+    if (log.dropped || index < log.firstIndex || index > lastIndex) return
+    this.#readSegment(log, { index }, { index, bytes: 1 }, () => {})
   }
 
   /**
@@ -211,7 +211,7 @@ export class LogReader {
     const scanned: ScanDone = (damage, previous, entries) => {
       file.readers -= 1
       ended()
-      if (damage !== undefined && damage.before.index + 1 >= log.cachedFrom) {
+      if (damage !== undefined && log.isInMemory(damage.before.index + 1)) {
         // The damaged entry is in memory, and may not even be written yet. It must not become a hole, so stop before it.
         this.read(log, { index: first.index }, { ...limit, index: damage.before.index }, done)
         return
@@ -408,20 +408,24 @@ class Collector {
   }
 }
 
-/** Reads the entries that are in the ring, and then the cached ones. All entries from `index` on must be in one of them. */
+/**
+ * Reads the entries that are in the ring buffer, and then the cached ones. All entries from `index` on must be in one of
+ * them. Like a read from a file, it stops before a hole.
+ */
 function readMemory(log: ShardLogState, index: number, limit: ReadLimit, done: ReadDone): void {
   const copies: TailRecord[] = []
   const cached: LogEntry[] = []
   let bytes = 0
-  const last = Math.min(limit.index, log.lastIndex)
-  for (let each = index; each <= last; each += 1) {
+  const end = log.damaged.after(index)?.firstIndex ?? log.lastIndex + 1
+  for (let each = index; each < end && each <= limit.index; each += 1) {
     const record = log.tail.at(each)
     bytes += record.sizeBytes
-    if (record.isMissing || (each > index && bytes > limit.bytes)) break
+    if (each > index && bytes > limit.bytes) break
     if (each >= log.cachedFrom) cached.push(log.tail.entryAt(each))
     else copies.push(record)
   }
-  const entries = copies.length === 0 ? cached : log.owner.ring.read(copies).concat(cached)
+  const entries =
+    copies.length === 0 ? cached : log.owner.ring.read(copies, limit.allocate).concat(cached)
   done(undefined, log.markBefore(index), entries)
 }
 

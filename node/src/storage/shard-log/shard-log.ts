@@ -107,8 +107,8 @@ export class ShardLogState implements ShardLog {
   /** The first index in memory. Invariant: all entries from here to `lastIndex` are in memory. */
   #cachedFrom: number
   /**
-   * The last index that was evicted without a copy. Older copies are given up, because they would keep the tail from
-   * being trimmed for as long as nothing else is added to the ring.
+   * The last index that was evicted without a copy in the ring buffer. Copies up to this index are ignored, so that they
+   * cannot keep the tail from being trimmed. Invariant: the remaining copies are consecutive, and end just before `cachedFrom`.
    */
   #lastUncopied = 0
   /** The size of the entries after `#settled`. */
@@ -354,6 +354,9 @@ export class ShardLogState implements ShardLog {
       const record = this.tail.at(index)
       record.place(undefined, 0)
       this.#tailBytes -= record.sizeBytes
+      // A reader may have found the entry damaged in the WAL after the move had taken it from memory. It needs no repair.
+      if (record.isMissing) this.damaged.removeInWal(index)
+      record.coming = undefined
     }
     this.#settled = mark
     this.rolls = this.rolls.filter((roll) => roll > mark.index)
@@ -390,12 +393,19 @@ export class ShardLogState implements ShardLog {
     if (index <= this.#cachedFrom) this.configuration = { index, term, configuration }
   }
 
-  /** Drops the tail's records for entries that are in a segment, and neither in memory nor in the ring. */
+  /** Drops the tail's records for entries that are in a segment, and neither in the cache nor in the ring buffer. */
   trimTail(): void {
     const { tail } = this
     const keepFrom = Math.min(this.#settled.index + 1, this.#cachedFrom)
     while (tail.firstIndex < keepFrom && !this.isInRing(tail.at(tail.firstIndex)))
       tail.removeFirst()
+  }
+
+  /** Returns true if the entry is in the cache or the ring buffer, or has not been appended yet. */
+  isInMemory(index: number): boolean {
+    if (index >= this.#cachedFrom) return true
+    const record = this.tail.get(index)
+    return record !== undefined && this.isInRing(record)
   }
 
   /** Returns true if the record's entry has been evicted, and can be read from the ring. */
