@@ -288,6 +288,27 @@ describe('a full disk', () => {
     ])
   })
 
+  test.each(['QUORATE_DISK_FULL', 'QUORATE_OVERLOADED'])(
+    'writes no log entry for a request that it refuses with %s',
+    (error) => {
+      const rig = new HeldRig().lead()
+      const { lastIndex } = rig.led.leadership.host.log
+      rig.fake.refusing = error
+      for (const operation of [commit(rig.id(), 'a'), half(rig.id(), 'b'), hold(rig.id(), 'c')])
+        expect(rig.transact(operation)).toEqual([{ error }])
+      expect(rig.led.leadership.host.log.lastIndex).toBe(lastIndex)
+    },
+  )
+
+  test('tells a commit that is repeated after its deadline that it was aborted', () => {
+    const rig = new HeldRig().lead()
+    const late = commit(rig.id(5000), 'a')
+    rig.fake.refusing = 'QUORATE_DISK_FULL'
+    expect(rig.transact(late)).toEqual([{ error: 'QUORATE_DISK_FULL' }])
+    rig.run(5000)
+    expect(rig.transact(late)).toEqual(['aborted'])
+  })
+
   test('lets the commits that were under way become readable, up to a bound', () => {
     const rig = new HeldRig().lead()
     const ids = Array.from({ length: 6 }, () => rig.id())

@@ -3,7 +3,14 @@
 // decision is sent only after a log entry that was proposed with it has committed, even if the decision changed
 // nothing. That commit proves that this replica was still the leader when it decided.
 
-import { type Chunks, holdsLetters, readBatchHeader, type TransactResult } from '@quorate/protocol'
+import {
+  type Chunks,
+  deadlineOf,
+  type ErrorCode,
+  holdsLetters,
+  readBatchHeader,
+  type TransactResult,
+} from '@quorate/protocol'
 import { limits } from '../../limits/limits.ts'
 import { idempotencyWindowOf } from '../../metadata/topic-config.ts'
 import type { EntryRun } from '../../replication/entry-run.ts'
@@ -64,6 +71,8 @@ const forgetful: readonly PartKind<TabledPart>[] = [
  * alone if a `Part` of its state has expired rows and is larger than this.
  */
 const worthSweepingBytes = 64 * 1024
+
+type BatchOperation = Extract<HeldOperation, { batch: Chunks }>
 
 const unknownOptions: HoldRefusal = {
   error: 'QUORATE_OVERLOADED',
@@ -144,14 +153,32 @@ export class HeldService implements LeaderService, LedHolds {
   }
 
   transact(operations: readonly HeldOperation[], done: Transacted): void {
-    if (this.leadership.scope.isCancelled || this.leadership.handingOver)
-      done(allRefused(operations, 'QUORATE_NOT_LEADER'))
-    else if (this.#queue.isFull) done(allRefused(operations, 'QUORATE_OVERLOADED'))
+    const refusal = this.#refusalOfRequest(operations)
+    if (refusal !== undefined) done(allRefused(operations, refusal))
     else if (operations.length === 0) done([])
     else {
       this.#queue.gather(operations, done)
       this.leadership.proposeSoon()
     }
+  }
+
+  /**
+   * Returns the error for a request that is refused as a whole, without a log entry. That includes a request that the
+   * storage has no room for, because its retries would otherwise add to the writes of a full or overloaded disk.
+   */
+  #refusalOfRequest(operations: readonly HeldOperation[]): ErrorCode | undefined {
+    const { scope, handingOver, storage, admission } = this.leadership
+    if (scope.isCancelled || handingOver) return 'QUORATE_NOT_LEADER'
+    if (this.#queue.isFull) return 'QUORATE_OVERLOADED'
+    const error = storage.writable()
+    if (error === undefined || admission === undefined) return undefined
+    const nowMs = this.leadership.clusterTimeMs()
+    // A request that comes after its deadline needs the log, which tells its sender how the transaction has ended.
+    const isRefused = (operation: HeldOperation): boolean =>
+      'batch' in operation &&
+      deadlineOf(operation.id) > nowMs &&
+      this.#isUnwritable(operation, admission)
+    return operations.every(isRefused) ? error : undefined
   }
 
   /** Holds a batch of a Kafka transaction in an entry of its own, and returns its provisional offset. */
@@ -355,20 +382,26 @@ export class HeldService implements LeaderService, LedHolds {
     return result
   }
 
+  /** Returns an error for a batch that the disk has no room for. Charges a dead letter to `#forDeadLetters`. */
+  #unlessWritable(operation: HeldOperation, draft: CompoundDraft): TransactResult | undefined {
+    if (!('batch' in operation)) return undefined
+    const error = this.leadership.storage.writable()
+    if (this.#isUnwritable(operation, draft) && error !== undefined) return { error }
+    if (error !== undefined && !this.#isKnown(operation, draft))
+      this.#forDeadLetters.spend(operation.batch.byteLength)
+    return undefined
+  }
+
   /**
-   * Returns an error for a new batch if the disk is not writable. A repeated request is accepted, because it
+   * Returns true for a new batch if the disk is not writable. A repeated request is accepted, because it
    * stores nothing. Dead letters are accepted on a full disk until the allowance `#forDeadLetters` is spent.
    */
-  #unlessWritable(operation: HeldOperation, draft: CompoundDraft): TransactResult | undefined {
-    if (!('batch' in operation) || operation.batch.byteLength === 0) return undefined
+  #isUnwritable(operation: BatchOperation, state: Pick<CompoundDraft, 'part'>): boolean {
     const { batch } = operation
+    // This call comes first, because it also renews the allowance once the disk has room again.
     const isAllowed = this.#forDeadLetters.refusal() === undefined
-    const error = this.leadership.storage.writable()
-    if (error === undefined) return undefined
-    if (this.#isKnown(operation, draft)) return undefined
-    if (!isAllowed || !holdsLetters(readBatchHeader(batch))) return { error }
-    this.#forDeadLetters.spend(batch.byteLength)
-    return undefined
+    if (batch.byteLength === 0 || this.leadership.storage.writable() === undefined) return false
+    return !this.#isKnown(operation, state) && !(isAllowed && holdsLetters(readBatchHeader(batch)))
   }
 
   /**
@@ -387,8 +420,8 @@ export class HeldService implements LeaderService, LedHolds {
     return detail === undefined ? undefined : { error: 'QUORATE_OVERLOADED', detail }
   }
 
-  #isKnown(operation: Extract<HeldOperation, { batch: Chunks }>, draft: CompoundDraft): boolean {
-    if (operation.kind === 'commit') return judgeAsk(operation.id, draft) !== 'open'
+  #isKnown(operation: BatchOperation, state: Pick<CompoundDraft, 'part'>): boolean {
+    if (operation.kind === 'commit') return judgeAsk(operation.id, state) !== 'open'
     return this.hold(operation.id)?.places[operation.part] !== undefined
   }
 

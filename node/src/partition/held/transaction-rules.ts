@@ -52,7 +52,7 @@ export function judgeCommit(
   return 'committed'
 }
 
-export function judgeAsk(id: string, draft: CompoundDraft): TransactResult {
+export function judgeAsk(id: string, draft: Pick<CompoundDraft, 'part'>): TransactResult {
   return draft.part(commits).stateOf(id)
 }
 
