@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import type { FaultName } from '../../simulator/plan/fault-table.ts'
 import type { Plan, PlanSettings } from '../../simulator/plan/plan.ts'
 import { limitNames, type PlanLimits, tinyLimits } from '../../simulator/plan/plan-limits.ts'
-import { forMenuMs } from '../../simulator/plan/plan-menu.ts'
+import { forMenuMs, hasSlowDisk } from '../../simulator/plan/plan-menu.ts'
 import { settings, traffic } from './basic-plans.ts'
 import { asDrawn, beginning, leaving, retiring } from './shaped-plans.ts'
 import { bothCopies, stepDraft, stepOf } from './steps.ts'
@@ -43,6 +43,15 @@ function bearable({ batchBytes, ...others }: PlanSettings): PlanSettings {
   const areRead = others.readerBufferBytes !== undefined || others.fetchBytes !== undefined
   const isTooSlow = (areStored || areRead) && diskMaxMs + 2 * latencyMaxMs > roundTripMs
   return isTooSlow || batchBytes === undefined ? others : { ...others, batchBytes }
+}
+
+/**
+ * Removes the limit of one background disk operation at a time if the disk is slow and each append carries one entry.
+ * A lagging replica would get only two entries a second, and need minutes for what it missed in a few seconds.
+ */
+function withRoomToCatchUp(settings: PlanSettings): PlanSettings {
+  const { backgroundIoMax: _, ...others } = settings
+  return settings.appendBytesMax === 1 && hasSlowDisk(settings) ? others : settings
 }
 
 /** The choices of send timeouts. One in four is so short that it causes retry storms. */
@@ -169,12 +178,14 @@ export const mixedPlans: fc.Arbitrary<Plan> = fc
       seed,
       provoke: 'drawn',
       nodes,
-      settings: bearable({
-        ...rest.settings,
-        ...rest.limits,
-        ...indexLimit(seed),
-        ...rest.delivery,
-      }),
+      settings: withRoomToCatchUp(
+        bearable({
+          ...rest.settings,
+          ...rest.limits,
+          ...indexLimit(seed),
+          ...rest.delivery,
+        }),
+      ),
       workload: { ...rest.traffic, replicas },
       steps: steps.sort((a, b) => a.atMs - b.atMs),
     })
