@@ -6,8 +6,8 @@ import {
   BucketUserKilled,
   SimulatedBucket,
 } from '@quorate/laboratory/simulator/devices/simulated-bucket'
-import { encodeEntries } from '@quorate/node/replication/repair-codec'
 import { replaceFileSync } from '@quorate/node/storage/folder/checked-text'
+import { encodeEntries } from '@quorate/node/storage/log/entry-format'
 import { joinChunks, QuorateError } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
 import type { BackupFolder } from '../src/files/layout.ts'

@@ -3,10 +3,9 @@
 // exists without its predecessors. After any failure, `rollBack` returns to the last stored object. The failed one may
 // still appear, as a valid end of a branch.
 import { createHash, type Hash } from 'node:crypto'
-import { encodeEntries } from '@quorate/node/replication/repair-codec'
 import { type Task, waitFor } from '@quorate/node/scheduling/task'
 import type { DiskError, Done } from '@quorate/node/storage/disk/disk'
-import { verifyChain } from '@quorate/node/storage/log/entry-format'
+import { encodeEntries, verifyChain } from '@quorate/node/storage/log/entry-format'
 import {
   type LogEntry,
   type ShardId,

@@ -10,7 +10,6 @@ import { limits } from '../limits/limits.ts'
 import { type ShardId, shardKey } from '../storage/log/log-entry.ts'
 import type { ShardLog, Storage } from '../storage/storage.ts'
 import { encodeBackupPiece, type PieceHead } from './backup-piece.ts'
-import { encodeEntries } from './repair-codec.ts'
 import type { SnapshotPacer } from './snapshot-pacer.ts'
 
 type SourceStorage = Pick<Storage, 'logOf' | 'readCheckpoint'>
@@ -85,10 +84,9 @@ function readEntries(log: ShardLog, wanted: BackupReadRequest, done: Respond<Chu
   const segmentEnd = log.segmentEndFrom(index)
   const last = Math.min(lastIndex, log.commitIndex, segmentEnd ?? lastIndex)
   const limit = { index: Math.max(index, last), bytes: limits.backupPieceBytes }
-  log.read({ index }, limit, (error, _previous, entries) => {
-    const end = entries.at(-1)
-    if (error !== undefined || end === undefined) done(failedRead(log, index, error))
-    else done(pieceOf(log, { endsSegment: end.index === segmentEnd }, encodeEntries(entries)))
+  log.readEncoded(index, limit, (error, bytes, count) => {
+    if (error !== undefined || count === 0) done(failedRead(log, index, error))
+    else done(pieceOf(log, { endsSegment: index + count - 1 === segmentEnd }, bytes))
   })
 }
 

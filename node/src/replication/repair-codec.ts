@@ -6,18 +6,12 @@ import {
   ChunkCursor,
   type Chunks,
   chunksOf,
-  emptyChunks,
   joinChunks,
   readUint64,
   viewOf,
   writeUint64,
 } from '@quorate/protocol'
-import {
-  decodeEntryHeader,
-  encodeEntryHeader,
-  entryHeaderBytes,
-  entryOf,
-} from '../storage/log/entry-format.ts'
+import { decodeEntryHeader, entryHeaderBytes, entryOf } from '../storage/log/entry-format.ts'
 import { EntryType, type LogEntry, type ShardKey } from '../storage/log/log-entry.ts'
 
 export interface EntriesWanted {
@@ -61,13 +55,6 @@ export function decodeFound(bytes: Chunks): EntriesFound | undefined {
   }
   const entries = decodeEntries(bytes)
   return entries === undefined ? undefined : { entries, retiredThrough: 0 }
-}
-
-export function encodeEntries(entries: readonly LogEntry[]): Chunks {
-  if (entries.length === 0) return emptyChunks
-  const pieces: Uint8Array[] = []
-  for (const entry of entries) pieces.push(encodeEntryHeader(entry), ...entry.payload.pieces)
-  return chunksOf(...pieces)
 }
 
 /** Returns undefined if the bytes are not a valid sequence of entries. */

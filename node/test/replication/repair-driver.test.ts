@@ -10,12 +10,11 @@ import {
   decodeFound,
   type EntriesFound,
   type EntriesWanted,
-  encodeEntries,
 } from '../../src/replication/repair-codec.ts'
 import { peerNodes, RepairDriver } from '../../src/replication/repair-driver.ts'
 import { entriesMethod } from '../../src/replication/repair-methods.ts'
 import { SnapshotPacer } from '../../src/replication/snapshot-pacer.ts'
-import { makeEntry } from '../../src/storage/log/entry-format.ts'
+import { encodeEntries, makeEntry } from '../../src/storage/log/entry-format.ts'
 import { EntryType, type LogEntry } from '../../src/storage/log/log-entry.ts'
 import type { LogHole, ShardLog } from '../../src/storage/storage.ts'
 

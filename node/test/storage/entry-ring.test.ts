@@ -1,8 +1,13 @@
 import { joinChunks } from '@quorate/protocol'
 import fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
+import { encodeEntries } from '../../src/storage/log/entry-format.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
-import { logBeginMark, type ReadDone } from '../../src/storage/log/log-view.ts'
+import {
+  type EncodedReadDone,
+  logBeginMark,
+  type ReadDone,
+} from '../../src/storage/log/log-view.ts'
 import { EntryRing, notInRing } from '../../src/storage/shard-log/entry-ring.ts'
 import type { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
 import { Tail } from '../../src/storage/shard-log/tail.ts'
@@ -101,6 +106,33 @@ describe('a node with many active logs', () => {
     expect(readAtOnce(node, { offset: recent[0]!.baseOffset })).toEqual(contentOf(recent))
     expect(readAtOnce(node, { index: written[0]!.index })).toBeUndefined()
     expect(contentOf(node.readAll(keys[0]))).toEqual(contentOf(written))
+  })
+
+  test('returns the same entries in their disk format, wherever they are stored', () => {
+    const node = openNode('encoded')
+    const written = write(node, 30)
+    written.push(...write(node, 1, keys.slice(0, 1)))
+    const log = node.log(keys[0]) as ShardLogState
+    expect([1, 25].map((index) => log.isInMemory(index))).toEqual([false, true])
+    expect(log.cachedFrom).toBe(31)
+    const limits = [
+      { index: 31, bytes: 1 },
+      { index: 31, bytes: 1024 * kib },
+      { index: 27, bytes: 7 * kib },
+    ]
+    for (const { index } of written) {
+      for (const limit of limits) {
+        const [, , entries] = node.wait<Parameters<ReadDone>>((done) =>
+          log.read({ index }, limit, done),
+        )
+        const [error, bytes, count] = node.wait<Parameters<EncodedReadDone>>((done) =>
+          log.readEncoded(index, limit, done),
+        )
+        expect([error, count]).toEqual([undefined, entries.length])
+        const expected = encodeEntries(written.slice(index - 1, index - 1 + count))
+        expect(Buffer.compare(joinChunks(bytes), joinChunks(expected))).toBe(0)
+      }
+    }
   })
 
   test('copies an entry that was committed late, and none that can still be truncated', () => {

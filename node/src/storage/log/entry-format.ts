@@ -6,7 +6,9 @@ import {
   type BatchHeader,
   batchCrcFrom,
   type Chunks,
+  chunksOf,
   crc32c,
+  emptyChunks,
   readInt64,
   readUint64,
   viewOf,
@@ -170,6 +172,14 @@ function verifyRecords(entry: LogEntry): string | undefined {
 /** Computes `LogEntry.payloadCrc`. For a record batch, it skips what the batch's own CRC covers. */
 function hashPayload(type: number, payload: Chunks): number {
   return type === EntryType.records ? crc32cBetween(payload, 0, batchCrcFrom) : crc32c(payload)
+}
+
+/** Returns entries in their disk format, each with its header. The payloads are not copied. */
+export function encodeEntries(entries: readonly LogEntry[]): Chunks {
+  if (entries.length === 0) return emptyChunks
+  const pieces: Uint8Array[] = []
+  for (const entry of entries) pieces.push(encodeEntryHeader(entry), ...entry.payload.pieces)
+  return chunksOf(...pieces)
 }
 
 export function encodeEntryHeader(entry: LogEntry): Uint8Array {

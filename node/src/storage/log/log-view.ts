@@ -1,7 +1,7 @@
 // The interface through which the replication host and the partition actor use a shard's log.
 // shard-log.ts implements it.
 
-import type { QuorateError } from '@quorate/protocol'
+import type { Chunks, QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import { logBegin } from './chain.ts'
 import type { LogHole } from './damage.ts'
@@ -35,6 +35,13 @@ export type ReadDone = (
   error: QuorateError | undefined,
   previous: LogPoint,
   entries: readonly LogEntry[],
+) => void
+
+/** The callback of a read that returns `count` entries in their disk format. */
+export type EncodedReadDone = (
+  error: QuorateError | undefined,
+  bytes: Chunks,
+  count: number,
 ) => void
 
 export interface TimedOffset {
@@ -123,6 +130,8 @@ export interface ShardLog {
   segmentEndFrom(index: number): number | undefined
   /** Reads entries. `done` may be called synchronously, for example if the entries are in memory. */
   read(from: ReadFrom, limit: ReadLimit, done: ReadDone): void
+  /** Works like `read` followed by `encodeEntries`, but does not decode the entries that are in the ring buffer. */
+  readEncoded(index: number, limit: ReadLimit, done: EncodedReadDone): void
   /** Returns the times between which the record with this offset was appended. It reads nothing from disk. */
   storedBetween(offset: number): TimeRange
   /**

@@ -69,6 +69,21 @@ export class EntryRing {
     return position
   }
 
+  /** Returns the entries of these copies in their disk format, in one new buffer. `has` must be true for each copy. */
+  readEncoded(copies: readonly RingCopy[]): Uint8Array {
+    const buffer = this.#buffer
+    invariant(buffer !== undefined, 'a ring with copies has a buffer')
+    const bytes = allocate(copies.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))
+    let usedBytes = 0
+    for (const { sizeBytes, ringPosition } of copies) {
+      invariant(this.has(ringPosition), 'a copy that is read has not been overwritten')
+      const offset = ringPosition % this.sizeBytes
+      bytes.set(buffer.subarray(offset, offset + sizeBytes), usedBytes)
+      usedBytes += sizeBytes
+    }
+    return bytes
+  }
+
   /** Returns the entries of these copies, whose payloads share one new buffer. `has` must be true for each copy. */
   read(
     copies: readonly RingCopy[],

@@ -2,7 +2,7 @@
 // segment through the gate for background IO. The header, payload and chain of every entry from
 // disk are verified, so damage never spreads to a peer or a reader. A read returns entries from
 // memory or from a single file, so it may return fewer than were requested.
-import { allocate, QuorateError } from '@quorate/protocol'
+import { allocate, chunksOf, QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import { invariant, required } from '../../observe/invariants.ts'
 import type { IoGate } from '../../scheduling/io-gate.ts'
@@ -10,10 +10,17 @@ import { type DiskFile, ofDisk } from '../disk/disk.ts'
 import type { OpenFiles } from '../disk/open-files.ts'
 import type { Pending } from '../disk/pending.ts'
 import type { LogHole } from '../log/damage.ts'
-import { entryHeaderBytes, entryOf, verifyEntry } from '../log/entry-format.ts'
+import { encodeEntries, entryHeaderBytes, entryOf, verifyEntry } from '../log/entry-format.ts'
 import { EntryScanner } from '../log/entry-scanner.ts'
 import type { LogEntry } from '../log/log-entry.ts'
-import type { ReadDone, ReadFrom, ReadLimit, TimedOffset, TimeRange } from '../log/log-view.ts'
+import type {
+  EncodedReadDone,
+  ReadDone,
+  ReadFrom,
+  ReadLimit,
+  TimedOffset,
+  TimeRange,
+} from '../log/log-view.ts'
 import type { Segment } from '../log-files/segment.ts'
 import { type IndexRow, indexBlockType } from '../log-files/segment-format.ts'
 import type { WalFile } from '../log-files/wal-file.ts'
@@ -66,6 +73,22 @@ export class LogReader {
     if (log.dropped) done(closed(log), log.start, [])
     else if ('offset' in from) this.#readFrom(log, from, limit, notInside(log, from.offset, done))
     else this.#readFrom(log, from, limit, done)
+  }
+
+  readEncoded(log: ShardLogState, index: number, limit: ReadLimit, done: EncodedReadDone): void {
+    const isReadable =
+      !log.dropped && index >= log.firstIndex && log.damaged.at(index) === undefined
+    const inMemory =
+      isReadable && log.isInMemory(index) ? selectInMemory(log, index, limit) : undefined
+    if (inMemory === undefined || inMemory.copies.length === 0) {
+      this.read(log, { index }, limit, (error, _previous, entries) =>
+        done(error, encodeEntries(entries), entries.length),
+      )
+      return
+    }
+    const { copies, cached } = inMemory
+    const bytes = chunksOf(log.owner.ring.readEncoded(copies), ...encodeEntries(cached).pieces)
+    done(undefined, bytes, copies.length + cached.length)
   }
 
   #readFrom(log: ShardLogState, from: ReadFrom, limit: ReadLimit, done: ReadDone): void {
@@ -409,10 +432,14 @@ class Collector {
 }
 
 /**
- * Reads the entries that are in the ring buffer, and then the cached ones. All entries from `index` on must be in one of
- * them. Like a read from a file, it stops before a hole.
+ * Returns what a read from memory includes: the entries that are in the ring buffer, and then the cached ones. All entries
+ * from `index` on must be in one of them. Like a read from a file, it stops before a hole.
  */
-function readMemory(log: ShardLogState, index: number, limit: ReadLimit, done: ReadDone): void {
+function selectInMemory(
+  log: ShardLogState,
+  index: number,
+  limit: ReadLimit,
+): { readonly copies: TailRecord[]; readonly cached: LogEntry[] } {
   const copies: TailRecord[] = []
   const cached: LogEntry[] = []
   let bytes = 0
@@ -424,6 +451,11 @@ function readMemory(log: ShardLogState, index: number, limit: ReadLimit, done: R
     if (each >= log.cachedFrom) cached.push(log.tail.entryAt(each))
     else copies.push(record)
   }
+  return { copies, cached }
+}
+
+function readMemory(log: ShardLogState, index: number, limit: ReadLimit, done: ReadDone): void {
+  const { copies, cached } = selectInMemory(log, index, limit)
   const entries =
     copies.length === 0 ? cached : log.owner.ring.read(copies, limit.allocate).concat(cached)
   done(undefined, log.markBefore(index), entries)

@@ -9,6 +9,7 @@ import { outOfBounds, required } from '../../observe/invariants.ts'
 import type { LogHole } from '../log/damage.ts'
 import { type LogEntry, type ShardId, type ShardKey, shardKey } from '../log/log-entry.ts'
 import type {
+  EncodedReadDone,
   LogMark,
   ReadDone,
   ReadFrom,
@@ -439,6 +440,10 @@ export class ShardLogState implements ShardLog {
 
   read(from: ReadFrom, limit: ReadLimit, done: ReadDone): void {
     this.owner.reader.read(this, from, limit, done)
+  }
+
+  readEncoded(index: number, limit: ReadLimit, done: EncodedReadDone): void {
+    this.owner.reader.readEncoded(this, index, limit, done)
   }
 
   storedBetween(offset: number): TimeRange {
