@@ -288,7 +288,7 @@ describe('a full disk', () => {
     ])
   })
 
-  test.each(['QUORATE_DISK_FULL', 'QUORATE_OVERLOADED'])(
+  test.each(['QUORATE_DISK_FULL', 'QUORATE_OVERLOADED'] as const)(
     'writes no log entry for a request that it refuses with %s',
     (error) => {
       const rig = new HeldRig().lead()
