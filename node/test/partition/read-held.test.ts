@@ -21,7 +21,7 @@ function start(indexes: number[]) {
   const places = indexes.map((index) => ({ index, position: 0, byteLength: 1 }))
   runTask(
     { host: { monotonicMs: () => 0, after: () => {} }, failed: (error) => results.push(error) },
-    readHeld({ host: { log: { read } } as never }, places as never),
+    readHeld({ host: { log: { read, base: { index: 0 } } } as never }, places as never),
     (batches) => results.push(batches.map((batch) => batch && joinChunks(batch)[0])),
   )
   return { reads, results }
