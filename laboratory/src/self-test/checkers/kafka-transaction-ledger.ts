@@ -168,21 +168,31 @@ export class KafkaTransactionLedger {
   /**
    * Checks that each attempt is whole or absent in a restored cluster, unless the backup's report lists it. `values` are
    * the readable records there, and `offsets` are the restored offsets by transactional id.
+   *
+   * `hasCommit` is given for a salvaged backup, and says whether its logs commit a transaction. Such a backup can hold a
+   * commit that the producer had requested, but that a surviving leader could no longer replicate.
    */
   checkRestored(
     values: readonly string[],
     offsets: ReadonlyMap<string, number>,
     reported: ReadonlySet<string>,
+    hasCommit?: (id: string) => boolean,
   ): string[] {
     const readable = new Set(values)
     if (readable.size < values.length) return ['a record of a Kafka transaction is readable twice']
-    return this.attempts.flatMap(({ number, producer, records, commit, isOffsetAcked }) => {
+    return this.attempts.flatMap(({ number, producer, records, state, commit, isOffsetAcked }) => {
       const offset = offsets.get(producer.transactionalId) ?? -1
       const present = records.filter(({ value }) => readable.has(value)).length
       if (present === 0 && offset !== number) return []
-      if (commit === undefined) return `T${number} takes effect, although it was never committed`
+      const isSalvaged =
+        hasCommit !== undefined &&
+        state === 'committing' &&
+        records.every(({ heldUnder }) => heldUnder !== undefined && hasCommit(heldUnder))
+      if (commit === undefined && !isSalvaged)
+        return `T${number} takes effect, although it was never committed`
+      const id = commit?.id ?? records[0]?.heldUnder
       const isWhole = present === records.length && (!isOffsetAcked || offset >= number)
-      return isWhole || reported.has(commit.id)
+      return isWhole || (id !== undefined && reported.has(id))
         ? []
         : `the Kafka transaction T${number} is torn, and is not reported`
     })

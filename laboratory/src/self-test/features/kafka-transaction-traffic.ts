@@ -4,6 +4,7 @@
 import { reportIn } from '@quorate/backup/replay/report'
 import { limits } from '@quorate/node/limits/limits'
 import { changesOf } from '@quorate/node/partition/parts/change-codec'
+import { commits } from '@quorate/node/partition/parts/commits'
 import { kafkaGroups } from '@quorate/node/partition/parts/kafka-groups'
 import { sleep, type Task } from '@quorate/node/scheduling/task'
 import { EntryType, parseShardKey } from '@quorate/node/storage/log/log-entry'
@@ -146,8 +147,13 @@ export class KafkaTransactionTraffic {
       )
       values.push(...[...records, ...added].map(({ value }) => value))
     }
-    const reported = reportIn(before.backup.manifest)?.transactions.map(({ id }) => id)
-    return this.#ledger.checkRestored(values, offsets, new Set(reported))
+    const report = reportIn(before.backup.manifest)
+    const reported = new Set(report?.transactions.map(({ id }) => id))
+    const hasCommit = (id: string): boolean =>
+      [...before.partitions.values()].some(
+        ({ machine }) => machine.part(commits).stateOf(id) === 'committed',
+      )
+    return this.#ledger.checkRestored(values, offsets, reported, report && hasCommit)
   }
 
   #client(name: string, stage: KafkaStage, process: SimulatedClient): SimulatedKafkaClient {
