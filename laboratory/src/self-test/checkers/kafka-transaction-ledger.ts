@@ -169,8 +169,8 @@ export class KafkaTransactionLedger {
    * Checks that each attempt is whole or absent in a restored cluster, unless the backup's report lists it. `values` are
    * the readable records there, and `offsets` are the restored offsets by transactional id.
    *
-   * `hasCommit` is given for a salvaged backup, and says whether its logs commit a transaction. Such a backup can hold a
-   * commit that the producer had requested, but that a surviving leader could no longer replicate.
+   * `hasCommit` is given only for a salvaged backup, and returns whether the backup contains the commit of a transaction.
+   * A salvage keeps a leader's unreplicated entries, so the backup can contain a commit that the old cluster lacks.
    */
   checkRestored(
     values: readonly string[],

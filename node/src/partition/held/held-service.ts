@@ -173,7 +173,8 @@ export class HeldService implements LeaderService, LedHolds {
     const error = storage.writable()
     if (error === undefined || admission === undefined) return undefined
     const nowMs = this.leadership.clusterTimeMs()
-    // A request that comes after its deadline needs the log, which tells its sender how the transaction has ended.
+    // An operation whose transaction is past its deadline is not refused here. Its sender must learn the transaction's
+    // outcome, and the leader sends an outcome only after it has committed a log entry.
     const isRefused = (operation: HeldOperation): boolean =>
       'batch' in operation &&
       deadlineOf(operation.id) > nowMs &&
@@ -382,7 +383,10 @@ export class HeldService implements LeaderService, LedHolds {
     return result
   }
 
-  /** Returns an error for a batch that the disk has no room for. Charges a dead letter to `#forDeadLetters`. */
+  /**
+   * Returns an error if the disk has no room for the operation's batch. If a batch of dead letters is accepted although
+   * the disk is not writable, its size is subtracted from the bytes that `#forDeadLetters` allows for that case.
+   */
   #unlessWritable(operation: HeldOperation, draft: CompoundDraft): TransactResult | undefined {
     if (!('batch' in operation)) return undefined
     const error = this.leadership.storage.writable()
@@ -398,7 +402,7 @@ export class HeldService implements LeaderService, LedHolds {
    */
   #isUnwritable(operation: BatchOperation, state: Pick<CompoundDraft, 'part'>): boolean {
     const { batch } = operation
-    // This call comes first, because it also renews the allowance once the disk has room again.
+    // `refusal()` must run before the early return, because it resets the dead letters' allowance when the disk has room.
     const isAllowed = this.#forDeadLetters.refusal() === undefined
     if (batch.byteLength === 0 || this.leadership.storage.writable() === undefined) return false
     return !this.#isKnown(operation, state) && !(isAllowed && holdsLetters(readBatchHeader(batch)))

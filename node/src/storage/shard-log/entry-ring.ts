@@ -69,7 +69,10 @@ export class EntryRing {
     return position
   }
 
-  /** Returns the entries of these copies in their disk format, in one new buffer. `has` must be true for each copy. */
+  /**
+   * Copies the given entries out of the ring into one new buffer, in the format that they have on disk. The caller must
+   * check with `has` that none of them has been overwritten.
+   */
   readEncoded(copies: readonly RingCopy[]): Uint8Array {
     const buffer = this.#buffer
     invariant(buffer !== undefined, 'a ring with copies has a buffer')
