@@ -5,7 +5,7 @@ import type { Client, ClusterStatus } from '@quorate/client'
 import { majorityRunbook } from '@quorate/node/text/no-quorum'
 import { lostQuorumText } from '@quorate/node/text/replica-loss'
 import { counted } from '@quorate/node/text/units'
-import { QuorateError, validTopicName } from '@quorate/protocol'
+import { type CanStopReply, type GroupName, QuorateError, validTopicName } from '@quorate/protocol'
 import { callOperation, type PartitionSummary } from '@quorate/protocol/private'
 import { GuidedError } from '../common/errors.ts'
 import { missingQuorum } from '../common/quorum.ts'
@@ -108,18 +108,20 @@ export function notReplaced(node: string, risk: string): GuidedError {
   })
 }
 
-/** Describes the partitions with several replicas that have no quorum without `node`. Returns undefined if none has. */
+/**
+ * Describes the partitions with several replicas that have no quorum without `node`. Returns undefined if none has.
+ * `refused` has the partitions for which `can-stop` has refused that node.
+ */
 export async function riskOfLosing(
   admin: Admin,
   node: string,
   { nodes, moves }: ClusterStatus,
-  mentioned: readonly { readonly topic: string | null }[] = [],
+  refused: CanStopReply['groups'] = [],
 ): Promise<string | undefined> {
-  const partitions = (await listPartitions(admin, [...mentioned, ...moves])).map((each) => {
-    return {
-      ...each,
-      move: moves.find((move) => move.topic === each.topic && move.partition === each.partition),
-    }
+  const partitions = (await listPartitions(admin, [...refused, ...moves])).map((each) => {
+    const isSame = ({ topic, partition }: GroupName): boolean =>
+      topic === each.topic && partition === each.partition
+    return { ...each, move: moves.find(isSame), isCritical: refused.some(isSame) }
   })
   return lostQuorumText(partitions, node, (id) => nodes.some((each) => each.node === id && each.up))
 }

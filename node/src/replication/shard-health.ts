@@ -40,7 +40,9 @@ export function shardHealth(
     const nodeId = nodeOf(replicaId)
     const peer = raft.progress.find(({ id }) => id === replicaId)
     const isAlive = peer !== undefined && !peer.recovering && nowMs - peer.heardMs <= silenceMsMax
-    const current = replicaId === raft.id || (isAlive && peer.match >= raft.commit - lagMax)
+    // A new leader treats every peer as just heard, so only a match shows that the peer has answered.
+    const isCaughtUp = isAlive && peer.match > 0 && peer.match >= raft.commit - lagMax
+    const current = replicaId === raft.id || isCaughtUp
     const isProbed = !current && isAlive && peer.state === 'probe' && peer.match === 0
     return {
       replicaId,
@@ -53,14 +55,15 @@ export function shardHealth(
   return { voters: voters.map(voter), outgoing: outgoing.map(voter) }
 }
 
-/** Sets `current` to false for the voters on nodes that are down, even if they answered a moment ago. */
-export function withoutNodesDown(
+/** Sets `current` to false for the voters that are known not to run, even if they answered a moment ago. */
+export function withoutStopped(
   { voters, outgoing }: ShardHealth,
-  isUp: (nodeId: string) => boolean,
+  isStopped: (replicaId: ReplicaId, nodeId: string) => boolean,
 ): ShardHealth {
   const here = (voter: Voter): Voter => {
     const { replicaId, nodeId } = voter
-    return nodeId === undefined || isUp(nodeId) ? voter : { replicaId, nodeId, current: false }
+    if (nodeId === undefined || !isStopped(replicaId, nodeId)) return voter
+    return { replicaId, nodeId, current: false }
   }
   return { voters: voters.map(here), outgoing: outgoing.map(here) }
 }

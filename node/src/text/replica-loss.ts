@@ -7,6 +7,8 @@ export interface PartitionAtStake extends PartitionSummary {
   readonly move?:
     | { readonly replicas: readonly string[]; readonly removing: readonly string[] }
     | undefined
+  /** True if the partition's leader has reported that too few of its voters are available without the lost node. */
+  readonly isCritical?: boolean
 }
 
 const namedMax = 10
@@ -47,13 +49,14 @@ function namesOf(partitions: readonly PartitionAtStake[]): string {
  * cannot vote, which include `lost`. Otherwise returns undefined.
  */
 function missingFromQuorum(
-  { leader, replicas, move }: PartitionAtStake,
+  { leader, replicas, move, isCritical }: PartitionAtStake,
   lost: string,
   isLeft: (node: string) => boolean,
 ): string[] | undefined {
   if (!replicas.some(({ node }) => node === lost)) return undefined
-  // It is unknown which replicas vote during a move, but a leader shows that a quorum of them is up.
-  if (move !== undefined && leader !== undefined && isLeft(leader)) return undefined
+  // Only the leader knows which replicas vote during a move. That there is a leader does not prove a quorum, because a
+  // leader steps down only one election timeout after it has lost its quorum.
+  if (move !== undefined && leader !== undefined && isLeft(leader) && !isCritical) return undefined
   // A node that is on both sides of a move has lost its replica, and the new one cannot vote before there is a leader.
   const isEmpty = (node: string): boolean =>
     move?.replicas.includes(node) === true && move.removing.includes(node)

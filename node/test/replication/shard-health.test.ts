@@ -43,6 +43,12 @@ describe('the health of a shard', () => {
     expect(hasVoter({ voters, outgoing }, 'n6')).toBe(false)
   })
 
+  test('does not count a voter that has not answered a new leader, even if the log is short', () => {
+    const peers = [{ id: 2, match: 0, state: 'probe', heardMs: 10_000 }] as const
+    const raft = { ...leader(peers, { voters: [1, 2] }), commit: 3 }
+    expect(health(raft).voters[1]).toMatchObject({ current: false, isProbed: true })
+  })
+
   test('is told by the leader alone', () => {
     const raft = { ...leader([], { voters: [1] }), role: 'follower' } as const
     expect(shardHealth(raft, nodeOf, 0, 900)).toBeUndefined()

@@ -6,6 +6,7 @@ import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { isInFlight } from '../../replication/places.ts'
 import { mapInSteps, type Steps } from '../../scheduling/steps.ts'
 import type { Task } from '../../scheduling/task.ts'
+import { shardKey } from '../../storage/log/log-entry.ts'
 import {
   lostOnlyReplicaText,
   lostQuorumText,
@@ -17,8 +18,14 @@ import { replicaRowsMethod } from '../activity/replica-rows.ts'
 import type { Needs } from '../common/context.ts'
 import { synchronize } from '../common/metadata.ts'
 import { afterElections } from './elections.ts'
+import { gatherShards } from './shards.ts'
 
 export type LossContext = Needs<'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'shares'>
+
+interface LossReports extends RowAnswers {
+  /** The keys of the shards whose leaders report that they have no quorum without the node. */
+  readonly critical: ReadonlySet<string>
+}
 
 /**
  * Returns the warning for a replacement, or undefined if it loses nothing. With `force: false`, it throws instead if the
@@ -35,7 +42,9 @@ export function* checkReplacement(
   // The metadata log refuses an unknown or leaving node, and a repeated request changes nothing.
   if (known === undefined || known.leaving || known.incarnation === incarnation) return undefined
   const { running, quorum, onlyReplica } = yield* afterElections(context, request, function* () {
-    const reports = yield* askNodes(context, replicaRowsMethod, {})
+    // The leaders are asked first. One that steps down in between is then missing from the rows, which is the safe side.
+    const critical = new Set((yield* gatherShards(context, [node])).critical)
+    const reports = { ...(yield* askNodes(context, replicaRowsMethod, {})), critical }
     const isRunning = reports.answers.has(node) || reports.older.has(node)
     const running = isRunning ? `${node} answers at ${known.address}` : undefined
     const loss = yield* lossOf(context, request, node, reports)
@@ -56,7 +65,7 @@ export function* checkGiveUp(
   request: ApiRequest<'node-give-up'>,
 ): Task<string | undefined> {
   const { node } = request.body
-  const silence = { answers: new Map(), older: new Set<string>() }
+  const silence = { answers: new Map(), older: new Set<string>(), critical: new Set<string>() }
   const { quorum, onlyReplica } = yield* lossOf(context, request, node, silence)
   return warningOf(`${node} was given up`, [quorum, onlyReplica])
 }
@@ -71,7 +80,7 @@ function* lossOf(
   context: LossContext,
   { caller }: AnyRequest,
   node: string,
-  reports: RowAnswers,
+  reports: LossReports,
 ): Task<{ quorum: string | undefined; onlyReplica: string | undefined }> {
   const partitions = yield* context.shares.unhurried(caller, partitionsOn(context, node, reports))
   return {
@@ -84,7 +93,7 @@ function* lossOf(
 function* partitionsOn(
   context: LossContext,
   node: string,
-  reports: RowAnswers,
+  reports: LossReports,
 ): Steps<PartitionAtStake[]> {
   const summaryOf = yield* summarizer(context, reports)
   const lists = yield* mapInSteps(context.metadata().topics(), (topic) =>
@@ -93,7 +102,8 @@ function* partitionsOn(
       const removing = places.removing.map(({ nodeId }) => nodeId)
       if (!replicas.includes(node) && !removing.includes(node)) return []
       const move = isInFlight(places) ? { replicas, removing } : undefined
-      return [{ ...summaryOf(topic, places), move }]
+      const key = shardKey({ topicId: topic.id, partition: places.partition })
+      return [{ ...summaryOf(topic, places), move, isCritical: reports.critical.has(key) }]
     }),
   )
   return lists.flat()

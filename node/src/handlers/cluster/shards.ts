@@ -9,7 +9,7 @@ import {
   isProbing,
   losesQuorum,
   missingNodes,
-  withoutNodesDown,
+  withoutStopped,
 } from '../../replication/shard-health.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import { all, type Task } from '../../scheduling/task.ts'
@@ -17,7 +17,7 @@ import { shardKey } from '../../storage/log/log-entry.ts'
 import type { LedShard, Needs } from '../common/context.ts'
 import { callUnlessSilent, servedBy } from '../common/peer-calls.ts'
 
-type Context = Needs<'host' | 'cluster' | 'peers' | 'replicas' | 'reports'>
+type Context = Needs<'host' | 'cluster' | 'metadata' | 'peers' | 'replicas' | 'reports'>
 
 const keys = s.list(s.text)
 const answerSchema = s.inline({
@@ -38,7 +38,7 @@ export type ShardsAnswer = ValueOf<typeof answerSchema>
  * to stop.
  */
 function* shardsHere(
-  { cluster }: Context,
+  context: Context,
   found: readonly LedShard[],
   stopped: readonly string[],
 ): Steps<ShardsAnswer> {
@@ -47,7 +47,12 @@ function* shardsHere(
   let hasNewLeader = false
   for (const { shard, health: reported } of found) {
     const key = shardKey(shard)
-    const health = withoutNodesDown(reported, (node) => cluster.isUp(node))
+    // After a replacement, a node is up again while the replica of its lost disk is still a voter.
+    const health = withoutStopped(
+      reported,
+      (replica, node) =>
+        !context.cluster.isUp(node) || context.metadata().isGoneForGood(shard, replica),
+    )
     const nodes = missingNodes(health)
     led.push(key)
     if (nodes.length > 0) missing.push({ key, voters: health.voters.length, nodes })
@@ -87,7 +92,10 @@ export const shardsMethod: PeerMethod<ValueOf<typeof requestSchema>, ShardsAnswe
 }
 
 /** Asks every node about the shards that it leads, and combines the answers. Nodes that do not answer are ignored. */
-export function* gatherShards(context: Context, stopped: readonly string[]): Task<ShardsAnswer> {
+export function* gatherShards(
+  context: Needs<'cluster' | 'peers'>,
+  stopped: readonly string[],
+): Task<ShardsAnswer> {
   const [without = '', ...others] = stopped
   const request = others.length === 0 ? { without } : { without, others }
   const replies = yield* all(

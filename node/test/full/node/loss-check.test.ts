@@ -74,3 +74,46 @@ test.each([
     expect(reply.warning ?? 'none').toMatch(text)
   },
 )
+
+/**
+ * Returns a cluster in which the disk of n2 has just been replaced. The new node is up, but the old replica of `orders` is
+ * still a voter, and its leader n1 has heard from it a moment ago.
+ */
+function justReplaced(): TestCluster {
+  let isHeld = false
+  const probe = {
+    reached: () => {},
+    provoke: (name: string) => isHeld && name === 'membership.step-later',
+  }
+  const cluster = TestCluster.ready('replaced', 5, { probe: () => probe })
+  place(cluster, 'orders', ['n1', 'n2', 'n3'])
+  const client = cluster.client('n1')
+  const leader = () => client.call('partitions', undefined, {}).partitions[0]!.leader
+  cluster.until('n1 leads', () => leader() === 'n1', 120_000)
+  isHeld = true
+  cluster.crash('n2')
+  cluster.pass(50)
+  cluster.join('node-replace', 'n2', client)
+  const isUp = () => client.call('status', undefined).nodes[1].up
+  cluster.until('the new n2 is up', isUp)
+  return cluster
+}
+
+test('can-stop does not count the replica of a replaced disk, although its node is up again', () => {
+  const reply = justReplaced().client('n1').call('can-stop', undefined, { node: 'n3' })
+  expect(reply).toMatchObject({
+    canStop: false,
+    groups: [{ topic: 'orders', partition: 0, reason: 'quorum' }],
+  })
+})
+
+test('a second replacement is refused while the leader has not noticed that it lost its quorum', () => {
+  const cluster = justReplaced()
+  cluster.crash('n3')
+  cluster.pass(50)
+  const body = { node: 'n3', incarnation, force: false }
+  expect(cluster.client('n1').call('node-replace', undefined, body).error).toMatchObject({
+    ...atRisk,
+    message: expect.stringContaining('orders/0 would have no quorum without n3'),
+  })
+})
