@@ -10,6 +10,8 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { nativeBytes } from '../observe/memory-meter.io.ts'
 import type { MemoryMeter } from '../observe/memory-meter.ts'
 
+const mib = 1024 * 1024
+
 const flags = [
   // By default, V8 starts a full collection for every 64 MiB of new buffers, however large the heap is. This flag counts
   // the buffers together with the heap.
@@ -44,13 +46,14 @@ const manyReplicasFlags = [
 ] as const
 
 /** The size at which each half of the young generation stops growing. V8 would let it reach 64 MiB. */
-const semiSpaceBytesMax = 8 * 1024 * 1024
+const semiSpaceBytesMax = 8 * mib
 
 /**
  * The room for garbage that even a small heap gets. If it could only double, the young buffers would use up most of that
- * room, and a busy node would run a full collection every second.
+ * room, and a busy node would run a full collection every second. The room is what the live buffers leave of `withBuffers`,
+ * so the ring buffer of the entry cache does not raise the peak of a node that catches up.
  */
-const garbageBytesMin = 112 * 1024 * 1024
+const garbageBytes = { least: 64 * mib, most: 112 * mib, withBuffers: 160 * mib }
 /** The fraction of the process's limit that live memory and garbage may fill. The rest is lost to fragmentation. */
 const collectedShare = 0.75
 /** With less growth than `min`, a nearly full node would do little but collect garbage. */
@@ -64,7 +67,7 @@ const idleCollection = {
   /** The minimum growth of the old generation since the last full collection, as a fraction of the live heap. */
   grownShare: 0.25,
   /** The minimum growth in bytes, so that a small heap is not collected too often. */
-  grownBytesMin: 32 * 1024 * 1024,
+  grownBytesMin: 32 * mib,
 } as const
 
 /** V8's flags are not a stable interface, so they are set only on Node.js 24, where their effect was measured. */
@@ -146,7 +149,10 @@ function updateAfterCollections(flag: string, wantedValue: () => number): void {
  */
 function heapGrowingPercent(meter: MemoryMeter, processBytes: number): number {
   const live = meter.live()
-  const wantedBytes = Math.max(garbageBytesMin, live.heapBytes)
+  const bufferBytes = live.processBytes - nativeBytes - live.heapBytes
+  const { least, most, withBuffers } = garbageBytes
+  const baseBytes = Math.min(Math.max(withBuffers - bufferBytes, least), most)
+  const wantedBytes = Math.max(baseBytes, live.heapBytes)
   const roomBytes = Math.min(wantedBytes, collectedShare * processBytes - live.processBytes)
   // Rounding keeps the flag from changing after every collection.
   const percent = 5 * Math.floor((20 * roomBytes) / (live.processBytes - nativeBytes))
