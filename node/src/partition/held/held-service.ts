@@ -178,7 +178,7 @@ export class HeldService implements LeaderService, LedHolds {
     const isRefused = (operation: HeldOperation): boolean =>
       'batch' in operation &&
       deadlineOf(operation.id) > nowMs &&
-      this.#isUnwritable(operation, admission)
+      this.#roomFor(operation, admission) === 'none'
     return operations.every(isRefused) ? error : undefined
   }
 
@@ -389,23 +389,26 @@ export class HeldService implements LeaderService, LedHolds {
    */
   #unlessWritable(operation: HeldOperation, draft: CompoundDraft): TransactResult | undefined {
     if (!('batch' in operation)) return undefined
-    const error = this.leadership.storage.writable()
-    if (this.#isUnwritable(operation, draft) && error !== undefined) return { error }
-    if (error !== undefined && !this.#isKnown(operation, draft))
-      this.#forDeadLetters.spend(operation.batch.byteLength)
-    return undefined
+    const room = this.#roomFor(operation, draft)
+    if (room === 'allowance') this.#forDeadLetters.spend(operation.batch.byteLength)
+    const error = room === 'none' ? this.leadership.storage.writable() : undefined
+    return error === undefined ? undefined : { error }
   }
 
   /**
-   * Returns true for a new batch if the disk is not writable. A repeated request is accepted, because it
-   * stores nothing. Dead letters are accepted on a full disk until the allowance `#forDeadLetters` is spent.
+   * Says whether the disk has room for a batch. A repeated request always has enough, because it stores nothing. If the
+   * disk is not writable, dead letters can use the allowance `#forDeadLetters` until it is spent.
    */
-  #isUnwritable(operation: BatchOperation, state: Pick<CompoundDraft, 'part'>): boolean {
+  #roomFor(
+    operation: BatchOperation,
+    state: Pick<CompoundDraft, 'part'>,
+  ): 'enough' | 'allowance' | 'none' {
     const { batch } = operation
     // `refusal()` must run before the early return, because it resets the dead letters' allowance when the disk has room.
     const isAllowed = this.#forDeadLetters.refusal() === undefined
-    if (batch.byteLength === 0 || this.leadership.storage.writable() === undefined) return false
-    return !this.#isKnown(operation, state) && !(isAllowed && holdsLetters(readBatchHeader(batch)))
+    if (batch.byteLength === 0 || this.leadership.storage.writable() === undefined) return 'enough'
+    if (this.#isKnown(operation, state)) return 'enough'
+    return isAllowed && holdsLetters(readBatchHeader(batch)) ? 'allowance' : 'none'
   }
 
   /**
