@@ -29,6 +29,7 @@ import type { BundleAnswer } from './bundle.ts'
 import type { ProducerIdentity } from './identity.ts'
 import type { Lane } from './lane.ts'
 import { BatchOutbox } from './outbox.ts'
+import { RequestGate } from './request-gate.ts'
 
 interface DeliveryOptions {
   readonly lingerMs: number
@@ -63,9 +64,10 @@ export class Delivery {
     this.#options = options
     this.#listener = listener
     const { environment } = parts
-    this.degraded = new DegradedTopics(environment.host)
+    const { host, limits } = environment
+    this.degraded = new DegradedTopics(host)
     this.#former = { environment, identity, clock, compression: options.compression, listener }
-    this.#gate = new RequestGate(environment.limits.requestsPerNode)
+    this.#gate = new RequestGate(host, limits.requestsPerNode, (lane) => listener.wake(lane))
   }
 
   /** Sends the batches that these lanes may send now, and requests any missing route, link or producer id. */
@@ -111,6 +113,7 @@ export class Delivery {
 
   close(): void {
     this.#closed = true
+    this.#gate.close()
   }
 
   #collect(lane: Lane, nowMs: number, outbox: BatchOutbox): void {
@@ -168,8 +171,8 @@ export class Delivery {
 
   /**
    * Whether the lane may form another batch. A full batch may always be formed. A partial batch waits until the
-   * lane has nothing in flight, `lingerMs` has passed or a flush has begun, and this producer has fewer than
-   * `requestsPerNode` requests in flight at the node. Batches therefore grow with load.
+   * lane has nothing in flight, `lingerMs` has passed or a flush has begun, and the gate admits it. Batches
+   * therefore grow with load.
    */
   #mayForm(lane: Lane, address: string, nowMs: number): boolean {
     if (lane.queue.length > 0) return true
@@ -183,7 +186,7 @@ export class Delivery {
       this.#wakeAt(lane, lingerUntilMs, nowMs)
       return false
     }
-    return this.#gate.admits(address, lane)
+    return this.#gate.admits(address, lane, open, nowMs)
   }
 
   /**
@@ -223,7 +226,7 @@ export class Delivery {
       batch.needsSend = false
       batch.last = attempt
     }
-    this.#gate.begin(address)
+    this.#gate.begin(attempt)
     silence.watch(attempt)
     const payload = encodeWriteRequest(
       batches.map(({ topicId, partition, bytes, bundledMs }) => {
@@ -249,11 +252,12 @@ export class Delivery {
     failure: RequestFailure | undefined,
     reply: LinkMessage | undefined,
   ): void {
-    const { address, batches } = attempt
+    const { batches } = attempt
     this.#parts.silence.forget(attempt)
-    this.#gate.end(address)
     if (this.#closed) return
     const results = reply === undefined ? undefined : writeResults(reply, batches)
+    const isStored = results?.every((each) => each.error === undefined && !each.duplicate) === true
+    this.#gate.end(attempt, isStored, this.#parts.environment.host.monotonicMs())
     for (let index = 0; index < batches.length; index += 1) {
       const batch = batches[index]!
       batch.attempts -= 1
@@ -265,7 +269,6 @@ export class Delivery {
       // Waking a lane that has nothing left to do would cost a turn of the event loop.
       if (!lane.idle || lane.renumbering || lane.retired) this.#listener.wake(lane)
     }
-    for (const lane of this.#gate.release(address)) this.#listener.wake(lane)
   }
 
   /** Handles an attempt that ended without a usable reply. */
@@ -378,44 +381,6 @@ export class Delivery {
       lane.timer = undefined
       this.#listener.wake(lane)
     }, atMs - nowMs)
-  }
-}
-
-/**
- * Counts the write requests that one producer has in flight at each node. At the limit, a partial batch waits
- * until a request ends, so batches grow while a node is busy. Full batches and resends do not wait.
- */
-class RequestGate {
-  readonly #most: number
-  /** The number of requests in flight, by address. */
-  readonly #out = new Map<string, number>()
-  readonly #waiting = new Map<string, Set<Lane>>()
-
-  constructor(most: number) {
-    this.#most = most
-  }
-
-  /** Whether the lane may send now. If not, `release` returns the lane after a request has ended. */
-  admits(address: string, lane: Lane): boolean {
-    if ((this.#out.get(address) ?? 0) < this.#most) return true
-    const waiting = this.#waiting.get(address) ?? new Set()
-    this.#waiting.set(address, waiting.add(lane))
-    return false
-  }
-
-  begin(address: string): void {
-    this.#out.set(address, (this.#out.get(address) ?? 0) + 1)
-  }
-
-  end(address: string): void {
-    this.#out.set(address, this.#out.get(address)! - 1)
-  }
-
-  /** Removes and returns the lanes that are waiting for a request to this address to end. */
-  release(address: string): Iterable<Lane> {
-    const waiting = this.#waiting.get(address) ?? []
-    this.#waiting.delete(address)
-    return waiting
   }
 }
 

@@ -1,0 +1,90 @@
+// When a producer holds back a batch that is not full. Each send goes to a partition of its own, so only the gate delays it.
+import { describe, expect, test } from 'vitest'
+import { fastestForMs, pauseMsMax } from '../src/core/producer/request-gate.ts'
+import { Sender, World } from './support/world.ts'
+
+const partitions = 200
+
+/** Returns a producer that has already had replies from the only node, each after `usualMs`. */
+function setUp(usualMs: number, settings = {}) {
+  const world = new World({ nodes: 1 })
+  const { cluster } = world
+  cluster.createTopic('orders', partitions)
+  const sender = new Sender(world, world.core(), settings)
+  const node = { delayMs: usualMs, arrivalsMs: [] as number[] }
+  cluster.interfere = ({ verb }) => {
+    if (verb !== 'write') return undefined
+    node.arrivalsMs.push(world.nowMs)
+    return { delayMs: node.delayMs }
+  }
+  let partition = 0
+  const send = (value = new Uint8Array(1)) =>
+    sender.send('orders', 'text', { partition: partition++ % partitions, value })
+  /** Sends `count` records at this interval, and returns the number of requests that they took. */
+  const requestsFor = (count: number, everyMs: number): number => {
+    node.arrivalsMs.length = 0
+    for (let sent = 0; sent < count; sent += 1) {
+      send()
+      world.run(everyMs)
+    }
+    world.until(() => sender.settled)
+    return node.arrivalsMs.length
+  }
+  requestsFor(5, 2 * usualMs + 10)
+  return { world, sender, node, send, requestsFor }
+}
+
+describe('a batch that is not full', () => {
+  test('does not wait for a cluster that is as fast as usual, however far away', () => {
+    expect(setUp(12).requestsFor(40, 2)).toBe(40)
+  })
+
+  test('collects more records while replies are late, and no longer once they are not', () => {
+    const { node, requestsFor } = setUp(4)
+    node.delayMs = 12
+    expect(requestsFor(40, 2)).toBeLessThan(24)
+    node.delayMs = 4
+    requestsFor(1, 0)
+    expect(requestsFor(40, 2)).toBe(40)
+  })
+
+  test('stops waiting when the cluster has stayed slower for some time', () => {
+    const { node, requestsFor } = setUp(4)
+    node.delayMs = 12
+    requestsFor(11, fastestForMs / 10)
+    expect(requestsFor(40, 2)).toBe(40)
+  })
+
+  /** Returns the time that a partial batch takes to the node while an earlier request is stuck. */
+  function travelMs(during: (scene: ReturnType<typeof setUp>) => void): number {
+    const scene = setUp(4, { maxBatchBytes: 1024 })
+    const { world, node, send } = scene
+    node.delayMs = 1000
+    send()
+    world.run(100)
+    send()
+    world.run(1)
+    node.delayMs = 4
+    const [startMs, held] = [world.nowMs, send()]
+    during(scene)
+    world.until(() => held.outcome !== undefined)
+    return held.outcome!.atMs - startMs
+  }
+
+  test('waits only a few milliseconds for a request that is stuck, and not at all during a flush', () => {
+    const flushedMs = travelMs(({ sender }) => sender.core.flush(() => {}))
+    const pausedMs = travelMs(() => {}) - flushedMs
+    expect(pausedMs).toBeGreaterThan(2)
+    expect(pausedMs).toBeLessThanOrEqual(pauseMsMax)
+  })
+
+  test('is not starved by a stream of full batches', () => {
+    const busyMs = travelMs(({ world, send }) => {
+      for (let sent = 0; sent < 30; sent += 1) {
+        send(new Uint8Array(1100))
+        world.run(2)
+      }
+    })
+    expect(busyMs).toBeLessThanOrEqual(travelMs(() => {}) + 2)
+  })
+})
