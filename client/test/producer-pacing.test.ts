@@ -1,6 +1,8 @@
 // When a producer holds back a batch that is not full. Each send goes to a partition of its own, so only the gate delays it.
 import { describe, expect, test } from 'vitest'
-import { fastestForMs, pauseMsMax } from '../src/core/producer/request-gate.ts'
+import { newGathering } from '../src/core/producer/batch.ts'
+import type { Lane } from '../src/core/producer/lane.ts'
+import { fastestForMs, pauseMsMax, RequestGate } from '../src/core/producer/request-gate.ts'
 import { Sender, World } from './support/world.ts'
 
 const partitions = 200
@@ -35,7 +37,7 @@ function setUp(usualMs: number, settings = {}) {
 }
 
 describe('a batch that is not full', () => {
-  test('does not wait for a cluster that is as fast as usual, however far away', () => {
+  test('does not wait for a cluster that is as fast as before, however far away', () => {
     expect(setUp(12).requestsFor(40, 2)).toBe(40)
   })
 
@@ -48,10 +50,36 @@ describe('a batch that is not full', () => {
     expect(requestsFor(40, 2)).toBe(40)
   })
 
+  test('does not wait if replies are only a little late', () => {
+    const { node, requestsFor } = setUp(6)
+    node.delayMs = 12
+    expect(requestsFor(40, 2)).toBe(40)
+  })
+
+  test('leaves together with the others, also after a full batch has passed them', () => {
+    const { world, node, send, requestsFor } = setUp(4, { maxBatchBytes: 1024 })
+    node.delayMs = 20
+    requestsFor(1, 0)
+    for (const size of [1, 1, 1, 1100]) {
+      send(new Uint8Array(size))
+      world.run(1)
+    }
+    expect(requestsFor(50, 1)).toBeLessThanOrEqual(2 + 50 / pauseMsMax)
+  })
+
+  test('still waits if the first reply after a long time was a stalled one', () => {
+    const { world, node, requestsFor } = setUp(4)
+    world.run(fastestForMs)
+    node.delayMs = 500
+    requestsFor(1, 0)
+    node.delayMs = 12
+    expect(requestsFor(40, 2)).toBeLessThan(24)
+  })
+
   test('stops waiting when the cluster has stayed slower for some time', () => {
     const { node, requestsFor } = setUp(4)
     node.delayMs = 12
-    requestsFor(11, fastestForMs / 10)
+    requestsFor(21, fastestForMs / 10)
     expect(requestsFor(40, 2)).toBe(40)
   })
 
@@ -87,4 +115,16 @@ describe('a batch that is not full', () => {
     })
     expect(busyMs).toBeLessThanOrEqual(travelMs(() => {}) + 2)
   })
+})
+
+test('a lane that finds the pause over takes the paused lanes along, even if their timer is late', () => {
+  const gate = new RequestGate(new World().host, 8, () => {})
+  const [paused, later] = [{ partition: 1 }, { partition: 2 }] as Lane[]
+  const answered = { address: 'n1', sentMs: 0 }
+  gate.begin(answered)
+  gate.end(answered, true, 1)
+  for (const sentMs of [10, 20]) gate.begin({ address: 'n1', sentMs })
+  gate.beginTurn(new Set([paused!]), 21)
+  expect(gate.admits('n1', paused!, newGathering(21))).toBe(false)
+  expect([...gate.beginTurn(new Set([later!]), 20 + pauseMsMax)]).toEqual([paused, later])
 })

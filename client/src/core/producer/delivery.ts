@@ -71,11 +71,11 @@ export class Delivery {
   }
 
   /** Sends the batches that these lanes may send now, and requests any missing route, link or producer id. */
-  send(lanes: Iterable<Lane>): void {
+  send(lanes: ReadonlySet<Lane>): void {
     const outbox = new BatchOutbox()
     const { host, limits } = this.#parts.environment
     const nowMs = host.monotonicMs()
-    for (const lane of lanes) this.#collect(lane, nowMs, outbox)
+    for (const lane of this.#gate.beginTurn(lanes, nowMs)) this.#collect(lane, nowMs, outbox)
     for (const { address, batches } of outbox.requests(limits.writeRequestBytes)) {
       this.#request(address, batches)
     }
@@ -186,7 +186,7 @@ export class Delivery {
       this.#wakeAt(lane, lingerUntilMs, nowMs)
       return false
     }
-    return this.#gate.admits(address, lane, open, nowMs)
+    return this.#gate.admits(address, lane, open)
   }
 
   /**

@@ -2,11 +2,11 @@
 // cluster works off a queue much faster if the producer sends fewer and larger batches. Two rules make that happen:
 //
 // - A partial batch waits while the producer has `requestsPerNode` requests in flight at the batch's node.
-// - While requests take longer than usual, a partial batch waits for the reply to the producer's newest request. It waits
-//   no longer than that extra time, which is the queueing delay, and at most `pauseMsMax`. A cluster that is merely far
-//   away has no queueing delay, so its requests still overlap.
+// - While requests take at least twice as long as the fastest recent one, the gate closes after each request. It opens
+//   when that request is answered, or after the extra time, which is the queueing delay, and at most `pauseMsMax`. All
+//   partial batches then leave together. A cluster that is merely far away has no queueing delay, so its requests overlap.
 //
-// Full batches and resends do not pass through this gate.
+// Full batches and resends do not wait. They do not keep the gate closed either, so they cannot starve the other batches.
 import type { Host } from '@quorate/actors'
 import { Alarm } from '../base/alarm.ts'
 import type { Attempt, Gathering } from './batch.ts'
@@ -16,7 +16,7 @@ import type { Lane } from './lane.ts'
 const pauseMsMin = 1
 /** This limit keeps a partition without a quorum from holding up the others. */
 export const pauseMsMax = 5
-/** A node's fastest reply is forgotten after this time, because the network or the disks may have become slower. */
+/** A node's fastest reply is forgotten after one or two such periods, because the network or the disks may have become slower. */
 export const fastestForMs = 10_000
 
 type WriteRequest = Pick<Attempt, 'address' | 'sentMs'>
@@ -24,9 +24,9 @@ type WriteRequest = Pick<Attempt, 'address' | 'sentMs'>
 /** The requests of one producer to one node. */
 interface NodeRequests {
   inFlight: number
-  /** The shortest time that a recent request took. It is Infinity before the first reply. */
-  fastestMs: number
-  fastestAtMs: number
+  /** The shortest time that a request took in the current and the previous period, or Infinity if none was measured. */
+  fastestMs: { current: number; previous: number }
+  periodEndsMs: number
   /** The lanes that wait until a request to this node ends. */
   readonly waiting: Set<Lane>
 }
@@ -37,13 +37,15 @@ export class RequestGate {
   readonly #nodes = new Map<string, NodeRequests>()
   /** All requests in flight, oldest first. */
   readonly #inFlight = new Set<WriteRequest>()
-  /** The request that was sent last, while it is in flight. */
+  /** The last request that was sent while the gate was open, until it ends. */
   #newest: WriteRequest | undefined
   /** The queueing delay of the request that was answered last. */
   #delayMs = 0
   /** The lanes that wait until `#newest` ends or `#alarm` rings. */
   readonly #paused = new Set<Lane>()
   readonly #alarm: Alarm
+  /** The time at which the gate opens, or undefined if it is open in the current turn. */
+  #opensMs: number | undefined
 
   constructor(host: Host, requestsPerNode: number, wake: (lane: Lane) => void) {
     this.#requestsPerNode = requestsPerNode
@@ -51,27 +53,33 @@ export class RequestGate {
     this.#alarm = new Alarm(host, () => this.#release(this.#paused))
   }
 
+  /** Decides whether the gate is open for one turn of sending. Returns `woken`, together with the paused lanes if it is. */
+  beginTurn(woken: ReadonlySet<Lane>, nowMs: number): ReadonlySet<Lane> {
+    this.#opensMs = this.#pauseEnd(nowMs)
+    if (this.#opensMs !== undefined || this.#paused.size === 0) return woken
+    const lanes = new Set([...this.#paused, ...woken])
+    this.#paused.clear()
+    this.#alarm.clear()
+    return lanes
+  }
+
   /** Returns true if the lane may send the records in `open` now. Otherwise the lane is woken when it should ask again. */
-  admits(address: string, lane: Lane, open: Gathering, nowMs: number): boolean {
+  admits(address: string, lane: Lane, open: Gathering): boolean {
     const node = this.#nodeAt(address)
     if (node.inFlight >= this.#requestsPerNode) {
       node.waiting.add(lane)
       return false
     }
-    if (this.#newest === undefined || open.due) return true
-    const pauseMs = Math.min(this.#queueingDelayMs(nowMs), pauseMsMax)
-    // A later request does not extend the pause, because a stream of full batches could then starve this lane.
-    const untilMs = Math.min(this.#newest.sentMs, open.sinceMs) + pauseMs
-    if (pauseMs < pauseMsMin || nowMs >= untilMs) return true
+    if (this.#opensMs === undefined || open.due) return true
     this.#paused.add(lane)
-    this.#alarm.at(untilMs)
+    this.#alarm.at(this.#opensMs)
     return false
   }
 
   begin(request: WriteRequest): void {
     this.#nodeAt(request.address).inFlight += 1
     this.#inFlight.add(request)
-    this.#newest = request
+    if (this.#opensMs === undefined) this.#newest = request
   }
 
   /** `isStored` must be false if the request has failed or was refused, because its duration then means nothing. */
@@ -92,18 +100,22 @@ export class RequestGate {
   }
 
   #measure(node: NodeRequests, tookMs: number, nowMs: number): void {
-    if (tookMs <= node.fastestMs || nowMs - node.fastestAtMs >= fastestForMs) {
-      node.fastestMs = tookMs
-      node.fastestAtMs = nowMs
-    }
-    this.#delayMs = tookMs - node.fastestMs
+    if (nowMs >= node.periodEndsMs) {
+      node.fastestMs = { current: tookMs, previous: node.fastestMs.current }
+      node.periodEndsMs = nowMs + fastestForMs
+    } else node.fastestMs.current = Math.min(node.fastestMs.current, tookMs)
+    this.#delayMs = queueingDelayMs(node, tookMs)
   }
 
-  /** A stalled cluster sends no replies to measure, so the age of the oldest request counts too. */
-  #queueingDelayMs(nowMs: number): number {
-    const [oldest] = this.#inFlight
-    if (oldest === undefined) return this.#delayMs
-    return Math.max(this.#delayMs, nowMs - oldest.sentMs - this.#nodeAt(oldest.address).fastestMs)
+  /** Returns the time at which the current pause ends, or undefined if there is none. */
+  #pauseEnd(nowMs: number): number | undefined {
+    if (this.#newest === undefined) return undefined
+    // A stalled cluster sends no replies to measure, so the age of the oldest request counts too.
+    const [oldest = this.#newest] = this.#inFlight
+    const ofOldestMs = queueingDelayMs(this.#nodeAt(oldest.address), nowMs - oldest.sentMs)
+    const pauseMs = Math.min(Math.max(this.#delayMs, ofOldestMs), pauseMsMax)
+    const endMs = this.#newest.sentMs + pauseMs
+    return pauseMs >= pauseMsMin && nowMs < endMs ? endMs : undefined
   }
 
   #release(lanes: Set<Lane>): void {
@@ -114,10 +126,16 @@ export class RequestGate {
   #nodeAt(address: string): NodeRequests {
     let node = this.#nodes.get(address)
     if (node === undefined) {
-      const fastestMs = Number.POSITIVE_INFINITY
-      node = { inFlight: 0, fastestMs, fastestAtMs: 0, waiting: new Set() }
+      const fastestMs = { current: Number.POSITIVE_INFINITY, previous: Number.POSITIVE_INFINITY }
+      node = { inFlight: 0, fastestMs, periodEndsMs: Number.NEGATIVE_INFINITY, waiting: new Set() }
       this.#nodes.set(address, node)
     }
     return node
   }
+}
+
+/** Returns how much longer than the node's fastest request another has taken, or 0 if the difference may be mere jitter. */
+function queueingDelayMs({ fastestMs }: NodeRequests, tookMs: number): number {
+  const baseMs = Math.min(fastestMs.current, fastestMs.previous)
+  return tookMs >= 2 * baseMs ? tookMs - baseMs : 0
 }
