@@ -51,7 +51,8 @@ const semiSpaceBytesMax = 8 * mib
 /**
  * The room for garbage that even a small heap gets. If it could only double, the young buffers would use up most of that
  * room, and a busy node would run a full collection every second. The room is what the live buffers leave of `withBuffers`,
- * so the ring buffer of the entry cache does not raise the peak of a node that catches up.
+ * but lies between `least` and `most`. The ring buffer of the entry cache would otherwise add to the peak of a node that
+ * catches up.
  */
 const garbageBytes = { least: 64 * mib, most: 112 * mib, withBuffers: 160 * mib }
 /** The fraction of the process's limit that live memory and garbage may fill. The rest is lost to fragmentation. */

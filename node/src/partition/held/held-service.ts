@@ -397,7 +397,7 @@ export class HeldService implements LeaderService, LedHolds {
 
   /**
    * Says whether the disk has room for a batch. A repeated request always has enough, because it stores nothing. If the
-   * disk is not writable, dead letters can use the allowance `#forDeadLetters` until it is spent.
+   * disk is full, dead letters can use the allowance `#forDeadLetters` until it is spent.
    */
   #roomFor(
     operation: BatchOperation,
