@@ -110,18 +110,18 @@ export function notReplaced(node: string, risk: string): GuidedError {
 
 /**
  * Describes the partitions with several replicas that have no quorum without `node`. Returns undefined if none has.
- * `refused` has the partitions for which `can-stop` has refused that node.
+ * `refused` has the partitions for which `can-stop` has refused that node, if it was asked.
  */
 export async function riskOfLosing(
   admin: Admin,
   node: string,
   { nodes, moves }: ClusterStatus,
-  refused: CanStopReply['groups'] = [],
+  refused?: CanStopReply['groups'],
 ): Promise<string | undefined> {
-  const partitions = (await listPartitions(admin, [...refused, ...moves])).map((each) => {
+  const partitions = (await listPartitions(admin, [...(refused ?? []), ...moves])).map((each) => {
     const isSame = ({ topic, partition }: GroupName): boolean =>
       topic === each.topic && partition === each.partition
-    return { ...each, move: moves.find(isSame), isCritical: refused.some(isSame) }
+    return { ...each, move: moves.find(isSame), keepsQuorum: refused && !refused.some(isSame) }
   })
   return lostQuorumText(partitions, node, (id) => nodes.some((each) => each.node === id && each.up))
 }

@@ -20,7 +20,7 @@ import { type HostCompletion, type RaftHostOwner, replicaBootId } from './raft-o
 import { replicaEvents, type TellEvent } from './replica-events.ts'
 import { type MaintainedMachine, ReplicaMaintenance } from './replica-maintenance.ts'
 import type { RecoveredMessage, ReplicaMessage } from './replica-message.ts'
-import { type ShardHealth, shardHealth } from './shard-health.ts'
+import { type ShardHealth, shardHealth, withoutStopped } from './shard-health.ts'
 import type { ShellContext, ShellOptions, ShellOwner } from './shell-owner.ts'
 import { MachineBuilder, type StateSink } from './state-intake.ts'
 
@@ -123,10 +123,13 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   /** Returns the shard's health, or undefined unless this replica leads. */
   health(): ShardHealth | undefined {
     if (this.#host === undefined) return undefined
-    const { nodes, timing } = this.#options
+    const { nodes, timing, isGone } = this.#options
+    const { shard } = this.#host
     const nowMs = this.#context.clock.monotonicMs()
     const nodeOf = (replica: ReplicaId) => nodes.nodeOf(replica)
-    return shardHealth(this.#host.inspect(), nodeOf, nowMs, timing.electionTimeoutMaxMs)
+    const health = shardHealth(this.#host.inspect(), nodeOf, nowMs, timing.electionTimeoutMaxMs)
+    // After a replacement, a node is up again while the replica of its lost disk is still a voter.
+    return health && withoutStopped(health, (replica, node) => isGone(shard, replica, node))
   }
 
   /** Starts recovering the replica from storage, or halts it if applying the same entry has failed too many times. */

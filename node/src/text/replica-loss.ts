@@ -7,8 +7,8 @@ export interface PartitionAtStake extends PartitionSummary {
   readonly move?:
     | { readonly replicas: readonly string[]; readonly removing: readonly string[] }
     | undefined
-  /** True if the partition's leader has reported that too few of its voters are available without the lost node. */
-  readonly isCritical?: boolean
+  /** Whether a leader has confirmed that its voters have a quorum without the lost node. Undefined if none was asked. */
+  readonly keepsQuorum?: boolean | undefined
 }
 
 const namedMax = 10
@@ -49,20 +49,22 @@ function namesOf(partitions: readonly PartitionAtStake[]): string {
  * cannot vote, which include `lost`. Otherwise returns undefined.
  */
 function missingFromQuorum(
-  { leader, replicas, move, isCritical }: PartitionAtStake,
+  { leader, replicas, move, keepsQuorum }: PartitionAtStake,
   lost: string,
   isLeft: (node: string) => boolean,
 ): string[] | undefined {
   if (!replicas.some(({ node }) => node === lost)) return undefined
-  // Only the leader knows which replicas vote during a move. That there is a leader does not prove a quorum, because a
-  // leader steps down only one election timeout after it has lost its quorum.
-  if (move !== undefined && leader !== undefined && isLeft(leader) && !isCritical) return undefined
-  // A node that is on both sides of a move has lost its replica, and the new one cannot vote before there is a leader.
+  // A node that is on both sides of a move has lost its replica, and the new one cannot vote yet.
   const isEmpty = (node: string): boolean =>
     move?.replicas.includes(node) === true && move.removing.includes(node)
   const missing = replicas
-    .filter(({ node, role }) => !isLeft(node) || isEmpty(node) || role === 'halted')
+    .filter(
+      ({ node, role }) => !isLeft(node) || isEmpty(node) || ['halted', 'learner'].includes(role),
+    )
     .map(({ node }) => node)
-  const voters = (move?.replicas ?? replicas).length
-  return voters > 1 && missing.length * 2 >= voters ? missing : undefined
+  if (move === undefined)
+    return replicas.length > 1 && missing.length * 2 >= replicas.length ? missing : undefined
+  // Only the leader knows which replicas vote during a move. That there is a leader is weaker evidence, because a leader
+  // steps down only one election timeout after it has lost its quorum.
+  return (keepsQuorum ?? (leader !== undefined && isLeft(leader))) ? undefined : missing
 }

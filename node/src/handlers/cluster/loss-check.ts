@@ -23,8 +23,8 @@ import { gatherShards } from './shards.ts'
 export type LossContext = Needs<'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'shares'>
 
 interface LossReports extends RowAnswers {
-  /** The keys of the shards whose leaders report that they have no quorum without the node. */
-  readonly critical: ReadonlySet<string>
+  /** The keys of the shards whose leaders confirm a quorum without the node. Absent if they were not asked. */
+  readonly confirmed?: ReadonlySet<string>
 }
 
 /**
@@ -42,9 +42,10 @@ export function* checkReplacement(
   // The metadata log refuses an unknown or leaving node, and a repeated request changes nothing.
   if (known === undefined || known.leaving || known.incarnation === incarnation) return undefined
   const { running, quorum, onlyReplica } = yield* afterElections(context, request, function* () {
-    // The leaders are asked first. One that steps down in between is then missing from the rows, which is the safe side.
-    const critical = new Set((yield* gatherShards(context, [node])).critical)
-    const reports = { ...(yield* askNodes(context, replicaRowsMethod, {})), critical }
+    const { led, critical } = yield* gatherShards(context, [node])
+    const confirmed = new Set(led)
+    for (const key of critical) confirmed.delete(key)
+    const reports = { ...(yield* askNodes(context, replicaRowsMethod, {})), confirmed }
     const isRunning = reports.answers.has(node) || reports.older.has(node)
     const running = isRunning ? `${node} answers at ${known.address}` : undefined
     const loss = yield* lossOf(context, request, node, reports)
@@ -65,7 +66,7 @@ export function* checkGiveUp(
   request: ApiRequest<'node-give-up'>,
 ): Task<string | undefined> {
   const { node } = request.body
-  const silence = { answers: new Map(), older: new Set<string>(), critical: new Set<string>() }
+  const silence = { answers: new Map(), older: new Set<string>() }
   const { quorum, onlyReplica } = yield* lossOf(context, request, node, silence)
   return warningOf(`${node} was given up`, [quorum, onlyReplica])
 }
@@ -103,7 +104,7 @@ function* partitionsOn(
       if (!replicas.includes(node) && !removing.includes(node)) return []
       const move = isInFlight(places) ? { replicas, removing } : undefined
       const key = shardKey({ topicId: topic.id, partition: places.partition })
-      return [{ ...summaryOf(topic, places), move, isCritical: reports.critical.has(key) }]
+      return [{ ...summaryOf(topic, places), move, keepsQuorum: reports.confirmed?.has(key) }]
     }),
   )
   return lists.flat()

@@ -17,7 +17,7 @@ import { shardKey } from '../../storage/log/log-entry.ts'
 import type { LedShard, Needs } from '../common/context.ts'
 import { callUnlessSilent, servedBy } from '../common/peer-calls.ts'
 
-type Context = Needs<'host' | 'cluster' | 'metadata' | 'peers' | 'replicas' | 'reports'>
+type Context = Needs<'host' | 'cluster' | 'peers' | 'replicas' | 'reports'>
 
 const keys = s.list(s.text)
 const answerSchema = s.inline({
@@ -38,7 +38,7 @@ export type ShardsAnswer = ValueOf<typeof answerSchema>
  * to stop.
  */
 function* shardsHere(
-  context: Context,
+  { cluster }: Context,
   found: readonly LedShard[],
   stopped: readonly string[],
 ): Steps<ShardsAnswer> {
@@ -47,12 +47,7 @@ function* shardsHere(
   let hasNewLeader = false
   for (const { shard, health: reported } of found) {
     const key = shardKey(shard)
-    // After a replacement, a node is up again while the replica of its lost disk is still a voter.
-    const health = withoutStopped(
-      reported,
-      (replica, node) =>
-        !context.cluster.isUp(node) || context.metadata().isGoneForGood(shard, replica),
-    )
+    const health = withoutStopped(reported, (_replica, node) => !cluster.isUp(node))
     const nodes = missingNodes(health)
     led.push(key)
     if (nodes.length > 0) missing.push({ key, voters: health.voters.length, nodes })

@@ -75,22 +75,30 @@ test.each([
   },
 )
 
-/**
- * Returns a cluster in which the disk of n2 has just been replaced. The new node is up, but the old replica of `orders` is
- * still a voter, and its leader n1 has heard from it a moment ago.
- */
-function justReplaced(): TestCluster {
+/** Returns a cluster of five nodes whose leaders stop changing their Raft configurations when `hold` is called. */
+function withHeldChanges() {
   let isHeld = false
   const probe = {
     reached: () => {},
     provoke: (name: string) => isHeld && name === 'membership.step-later',
   }
-  const cluster = TestCluster.ready('replaced', 5, { probe: () => probe })
+  const hold = () => {
+    isHeld = true
+  }
+  return { cluster: TestCluster.ready('replaced', 5, { probe: () => probe }), hold }
+}
+
+/**
+ * Returns a cluster in which the disk of n2 has just been replaced. The new node is up, but the old replica of `orders` is
+ * still a voter, and its leader n1 has heard from it a moment ago.
+ */
+function justReplaced(): TestCluster {
+  const { cluster, hold } = withHeldChanges()
   place(cluster, 'orders', ['n1', 'n2', 'n3'])
   const client = cluster.client('n1')
   const leader = () => client.call('partitions', undefined, {}).partitions[0]!.leader
   cluster.until('n1 leads', () => leader() === 'n1', 120_000)
-  isHeld = true
+  hold()
   cluster.crash('n2')
   cluster.pass(50)
   cluster.join('node-replace', 'n2', client)
@@ -116,4 +124,26 @@ test('a second replacement is refused while the leader has not noticed that it l
     ...atRisk,
     message: expect.stringContaining('orders/0 would have no quorum without n3'),
   })
+})
+
+test('a replacement is refused if it would leave a moving partition with only a new replica', () => {
+  const { cluster, hold } = withHeldChanges()
+  place(cluster, 'alone', ['n5'])
+  hold()
+  const client = cluster.client('n1')
+  client.call('move', 'alone', { partition: 0, replicas: ['n4'] })
+  lose(cluster, 'n5')
+  const body = { node: 'n5', incarnation, force: false }
+  expect(client.call('node-replace', undefined, body).error).toMatchObject(atRisk)
+})
+
+test('a replacement is accepted if a moving partition keeps its quorum', () => {
+  const { cluster, hold } = withHeldChanges()
+  place(cluster, 'orders', ['n1', 'n2', 'n3'])
+  hold()
+  const client = cluster.client('n1')
+  client.call('move', 'orders', { partition: 0, replicas: ['n1', 'n2', 'n4'] })
+  lose(cluster, 'n2')
+  const reply = client.call('node-replace', undefined, { node: 'n2', incarnation, force: false })
+  expect(reply).toEqual({ node: 'n2', members: expect.anything() })
 })
