@@ -1,6 +1,7 @@
 // A real cluster under load, in which a test damages chosen files between SIGKILL and restart. Unlike `quorate chaos run`,
 // it can damage several files and nodes at once, and replaces a node that refuses to start. In the end no acknowledged
 // record may be missing and no file damaged.
+import { dirname } from 'node:path'
 import { keyedRandom, type Random } from '@quorate/actors'
 import type { Client } from '@quorate/client'
 import {
@@ -25,6 +26,8 @@ export interface FileDamage {
   readonly damage: Damage
   /** Which of the files of this kind, as a fraction of their number; default any. */
   readonly which?: number
+  /** Chooses only among closed segments. An open one may need no repair, because the WAL can still have its entries. */
+  readonly isClosed?: true
 }
 
 export interface DamageTarget {
@@ -164,8 +167,11 @@ export class DamagedCluster {
     await this.#bulk.stop()
   }
 
-  #damageOne(data: string, { kind, damage, which }: FileDamage): DamagedRange {
-    const files = filesOfKind(data, kind)
+  #damageOne(data: string, { kind, damage, which, isClosed }: FileDamage): DamagedRange {
+    const all = filesOfKind(data, kind)
+    const hasSuccessor = (file: string, index: number): boolean =>
+      dirname(all[index + 1] ?? '') === dirname(file)
+    const files = isClosed ? all.filter(hasSuccessor) : all
     const number =
       which === undefined
         ? this.#random.integer('file', files.length)

@@ -10,14 +10,14 @@ const healing: readonly (readonly FileDamage[])[] = [
   [{ kind: 'wal', damage: 'truncate' }],
   [{ kind: 'wal', damage: 'delete' }],
   [
-    { kind: 'segment', damage: 'zero' },
+    { kind: 'segment', damage: 'zero', isClosed: true },
     { kind: 'hard.B', damage: 'flip' },
     { kind: 'manifest.B', damage: 'delete' },
     { kind: 'identity', damage: 'flip' },
     { kind: 'wal/secret', damage: 'delete' },
   ],
   [
-    { kind: 'segment', damage: 'delete' },
+    { kind: 'segment', damage: 'delete', isClosed: true },
     { kind: 'checkpoint', damage: 'flip' },
     { kind: 'hard.A', damage: 'zero' },
     { kind: 'manifest.A', damage: 'truncate' },
@@ -61,14 +61,14 @@ test.concurrent('two nodes whose files are damaged at once in different ranges h
     {
       node: 'n1',
       files: [
-        { kind: 'segment', damage: 'zero', which: 0.3 },
+        { kind: 'segment', damage: 'zero', which: 0.3, isClosed: true },
         { kind: 'wal', damage: 'flip' },
       ],
     },
     {
       node: 'n2',
       files: [
-        { kind: 'segment', damage: 'delete', which: 0.5 },
+        { kind: 'segment', damage: 'delete', which: 0.5, isClosed: true },
         { kind: 'segment', damage: 'truncate', which: 0.8 },
       ],
     },
