@@ -115,6 +115,16 @@ async function rebuildPlan(terminal: Terminal, lines: Lines): Promise<void> {
   expect(read()).toEqual(lost)
 }
 
+async function moveReplicasToN4(terminal: Terminal, lines: Lines): Promise<void> {
+  const run = (begin: string) => terminal.run(lines.take(begin))
+  // A rebalance uses only the nodes that are up, and a node that has just started is not connected yet.
+  const status = () => terminal.run('quorate cluster status')
+  await expect.poll(status, { timeout: 20_000 }).toMatch(/^n4 +yes +yes /m)
+  expect(await run('quorate cluster rebalance --dry-run')).toContain('n4')
+  await run('quorate cluster rebalance')
+  await run('quorate cluster move-partition')
+}
+
 async function backUp(terminal: Terminal, lines: Lines): Promise<void> {
   const run = (begin: string) => terminal.run(lines.take(begin).replace('/backups/', 'backups/'))
   expect(await run('quorate backup create')).toContain('consistent')
@@ -157,9 +167,7 @@ if (!isLongTier) {
 
     await run('quorate cluster add-node n4')
     const n4 = await setUp('n4')
-    expect(await run('quorate cluster rebalance --dry-run')).toContain('n4')
-    await run('quorate cluster rebalance')
-    await run('quorate cluster move-partition')
+    await moveReplicasToN4(terminal, lines)
     await run('quorate cluster remove-node n4')
     expect(await terminal.interrupt(n4)).toBe(0)
 
