@@ -37,11 +37,11 @@ function setUp(usualMs: number, settings = {}) {
 }
 
 describe('a batch that is not full', () => {
-  test('does not wait for a cluster that is as fast as before, however far away', () => {
+  test('does not wait if the latency is constant, however high it is', () => {
     expect(setUp(12).requestsFor(40, 2)).toBe(40)
   })
 
-  test('collects more records while replies are late, and no longer once they are not', () => {
+  test('collects more records only while replies are late', () => {
     const { node, requestsFor } = setUp(4)
     node.delayMs = 12
     expect(requestsFor(40, 2)).toBeLessThan(24)

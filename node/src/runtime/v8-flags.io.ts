@@ -50,9 +50,9 @@ const semiSpaceBytesMax = 8 * mib
 
 /**
  * The room for garbage that even a small heap gets. If it could only double, the young buffers would use up most of that
- * room, and a busy node would run a full collection every second. The room is what the live buffers leave of `withBuffers`,
- * but lies between `least` and `most`. The ring buffer of the entry cache would otherwise add to the peak of a node that
- * catches up.
+ * room, and a busy node would run a full collection every second. The room is `withBuffers` minus the size of the live
+ * buffers, clamped between `least` and `most`. Without that subtraction, the ring buffer of the entry cache would raise the
+ * peak memory of a node that catches up.
  */
 const garbageBytes = { least: 64 * mib, most: 112 * mib, withBuffers: 160 * mib }
 /** The fraction of the process's limit that live memory and garbage may fill. The rest is lost to fragmentation. */

@@ -7,7 +7,10 @@ export interface PartitionAtStake extends PartitionSummary {
   readonly move?:
     | { readonly replicas: readonly string[]; readonly removing: readonly string[] }
     | undefined
-  /** Whether a leader has confirmed that its voters have a quorum without the lost node. Undefined if none was asked. */
+  /**
+   * True if the partition's leader has confirmed that the partition keeps its quorum without the lost node, and false if
+   * it has denied that or has not answered. It is undefined if the caller has not asked the leaders.
+   */
   readonly keepsQuorum?: boolean | undefined
 }
 

@@ -2,9 +2,10 @@
 // cluster works off a queue much faster if the producer sends fewer and larger batches. Two rules make that happen:
 //
 // - A partial batch waits while the producer has `requestsPerNode` requests in flight at the batch's node.
-// - While requests take at least twice as long as the fastest recent one, the gate closes after each request. It opens
-//   when that request is answered, or after the extra time, which is the queueing delay, and at most `pauseMsMax`. All
-//   partial batches then leave together. A cluster that is merely far away has no queueing delay, so its requests overlap.
+// - While requests take at least twice as long as the fastest recent one, the extra time counts as queueing delay. The
+//   gate is then closed after each request, which means that partial batches wait. It opens when that request is answered
+//   or the queueing delay has passed, but after `pauseMsMax` at the latest. The waiting batches are then sent together. A
+//   cluster that is merely far away has no queueing delay, so its requests overlap.
 //
 // Full batches and resends do not wait. They do not keep the gate closed either, so they cannot starve the other batches.
 import type { Host } from '@quorate/actors'
@@ -14,7 +15,7 @@ import type { Lane } from './lane.ts'
 
 /** A shorter queueing delay is ignored, because a timer cannot wait for less. */
 const pauseMsMin = 1
-/** This limit keeps a partition without a quorum from holding up the others. */
+/** The longest time for which the gate stays closed. It keeps one stuck request from delaying other partitions for long. */
 export const pauseMsMax = 5
 /** A node's fastest reply is forgotten after one or two such periods, because the network or the disks may have become slower. */
 export const fastestForMs = 10_000
@@ -24,7 +25,7 @@ type WriteRequest = Pick<Attempt, 'address' | 'sentMs'>
 /** The requests of one producer to one node. */
 interface NodeRequests {
   inFlight: number
-  /** The shortest time that a request took in the current and the previous period, or Infinity if none was measured. */
+  /** The node's lowest latency in each of the last two periods of `fastestForMs`, or Infinity if none was measured. */
   fastestMs: { current: number; previous: number }
   periodEndsMs: number
   /** The lanes that wait until a request to this node ends. */
@@ -41,10 +42,10 @@ export class RequestGate {
   #newest: WriteRequest | undefined
   /** The queueing delay of the request that was answered last. */
   #delayMs = 0
-  /** The lanes that wait until `#newest` ends or `#alarm` rings. */
+  /** The lanes (send queues of partitions) whose partial batches are waiting for the gate to open. */
   readonly #paused = new Set<Lane>()
   readonly #alarm: Alarm
-  /** The time at which the gate opens, or undefined if it is open in the current turn. */
+  /** The time at which the closed gate will open, or undefined while it is open. `beginTurn` updates it. */
   #opensMs: number | undefined
 
   constructor(host: Host, requestsPerNode: number, wake: (lane: Lane) => void) {
@@ -53,7 +54,10 @@ export class RequestGate {
     this.#alarm = new Alarm(host, () => this.#release(this.#paused))
   }
 
-  /** Decides whether the gate is open for one turn of sending. Returns `woken`, together with the paused lanes if it is. */
+  /**
+   * Decides whether the gate is open in this iteration of the event loop, and returns the lanes that should try to send.
+   * These are the lanes in `woken` and, if the gate is open, also those that have been waiting for it.
+   */
   beginTurn(woken: ReadonlySet<Lane>, nowMs: number): ReadonlySet<Lane> {
     this.#opensMs = this.#pauseEnd(nowMs)
     if (this.#opensMs !== undefined || this.#paused.size === 0) return woken
@@ -63,7 +67,7 @@ export class RequestGate {
     return lanes
   }
 
-  /** Returns true if the lane may send the records in `open` now. Otherwise the lane is woken when it should ask again. */
+  /** Returns true if the lane may send its partial batch `open` now. If not, the gate wakes the lane later to try again. */
   admits(address: string, lane: Lane, open: Gathering): boolean {
     const node = this.#nodeAt(address)
     if (node.inFlight >= this.#requestsPerNode) {
@@ -134,7 +138,7 @@ export class RequestGate {
   }
 }
 
-/** Returns how much longer than the node's fastest request another has taken, or 0 if the difference may be mere jitter. */
+/** Returns `tookMs` minus the node's lowest recent latency. It returns 0 below twice that latency, to ignore jitter. */
 function queueingDelayMs({ fastestMs }: NodeRequests, tookMs: number): number {
   const baseMs = Math.min(fastestMs.current, fastestMs.previous)
   return tookMs >= 2 * baseMs ? tookMs - baseMs : 0
