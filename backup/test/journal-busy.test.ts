@@ -115,89 +115,139 @@ test('a journal that catches up fills the next object while it stores one', () =
   expect(recordsIn(journal)).toBe(200)
 })
 
-test('a cluster that has become quiet is no longer listed between the cuts', () => {
+test('a busy cluster is read between the cuts without being listed, and a quiet one is not read', () => {
   const { journal } = slowJournal(0)
-  load(12)
-  expect(requests('backup-logs')).toBeGreaterThan(10)
+  load(6)
+  gate.seen.length = 0
+  load(10)
+  expect([requests('backup-cut'), requests('backup-logs')]).toEqual([2, 0])
+  expect(requests('backup-read')).toBeGreaterThan(20)
   journal.nextPoint()
+  cluster.pass(10_000)
   gate.seen.length = 0
   cluster.pass(30_000)
   journal.stop()
-  expect(requests('backup-logs')).toBe(0)
+  expect(gate.seen.filter(({ topicId = 0 }) => topicId !== 0)).toEqual([])
 })
-
-/** Adds a record to each of 60 partitions while the journal waits for a listing, and returns how many reads it then sends at once. */
-function readsAtOnce(sizeBytes: number): number {
-  let count = 0
-  gate.isHeld = ({ verb }) => verb === 'backup-logs'
-  gate.at(cluster, () => {
-    fillWide(sizeBytes)
-    gate.seen.length = 0
-  })
-  gate.isHeld = ({ verb }) => verb === 'backup-read'
-  gate.at(cluster, () => {
-    cluster.pass(50)
-    count = requests('backup-read')
-  })
-  return count
-}
 
 function fillWide(sizeBytes: number): void {
   for (let partition = 0; partition < 60; partition += 1)
     client.produce('wide', 'x'.repeat(sizeBytes), { 'q-partition': `${partition}` })
 }
 
+const wideEnds = (journal: TestJournal): number[] =>
+  verifiedPoint(cluster, journal)
+    .manifest.shards.filter(({ topic }) => topic === 'wide')
+    .map(({ end }) => end.endOffset)
+
+/** Starts a journal, and gives it a large round in 60 partitions, so that it divides the next round into passes. */
+function wideJournal(options: object): TestJournal {
+  client.create('wide', { partitions: 60 })
+  const defaults = { around: gate.around, everyMs: 20_000, objectBytesMax: 16 * 256 * kib }
+  const journal = startJournal(cluster, { ...defaults, ...options })
+  journal.nextPoint(60_000)
+  const { rounds } = journal
+  fillWide(32 * kib)
+  cluster.until('the round is stored', () => journal.rounds > rounds, 60_000)
+  return journal
+}
+
+/** Records the most reads that were in flight at once, and the most bytes that one such group of reads has returned. */
+function watchReads() {
+  const most = { reads: 0, bytes: 0 }
+  const inFlight = new Set<{ bytesBefore: number }>()
+  let receivedBytes = 0
+  const around: typeof gate.around = (request) => (sent, done) => {
+    if (sent.verb !== 'backup-read') return request(sent, done)
+    const read = { bytesBefore: receivedBytes }
+    most.reads = Math.max(most.reads, inFlight.add(read).size)
+    request(sent, (error, reply) => {
+      receivedBytes += reply?.byteLength ?? 0
+      most.bytes = Math.max(most.bytes, receivedBytes - read.bytesBefore)
+      inFlight.delete(read)
+      done(error, reply)
+    })
+  }
+  return { most, around }
+}
+
 test.each([
   ['a sixteenth of an object', { objectBytesMax: 16 * 256 * kib }],
   ['one second of the rate limit', { objectBytesMax: 16 * 1024 * kib, bytesPerSecond: 256 * kib }],
-])('a pass sends many reads at once, unless its entries exceed %s', (_limit, options) => {
-  client.create('wide', { partitions: 60 })
-  const journal = startJournal(cluster, { around: gate.around, everyMs: 20_000, ...options })
-  journal.nextPoint(60_000)
-  // A large round makes the journal divide the next one into passes.
-  const { rounds } = journal
-  fillWide(32 * kib)
-  cluster.until('the round is stored', () => journal.rounds > rounds, 60_000)
-  expect([8 * kib, kib, 8 * kib, kib].map(readsAtOnce)).toEqual([2, 48, 2, 48])
+])('a pass reads all logs at once, but never asks for more than %s at a time', (_, options) => {
+  const { most, around } = watchReads()
+  const journal = wideJournal({ ...options, around })
+  for (const sizeBytes of [kib, 16 * kib]) {
+    Object.assign(most, { reads: 0, bytes: 0 })
+    fillWide(sizeBytes)
+    cluster.pass(8000)
+    expect(most.reads).toBeGreaterThanOrEqual(60)
+    expect(most.bytes).toBeLessThan(256 * kib)
+  }
   journal.finish()
-  verifiedPoint(cluster, journal)
+  expect(wideEnds(journal)).toEqual(Array(60).fill(3))
 })
 
-test('the journal goes on with few reads at a time if a node closes the connection after many', () => {
-  client.create('wide', { partitions: 60 })
-  const node = { inFlight: 0, isClosed: false, closes: 0 }
-  // The node acts as if the replies of more than ten reads exceeded what it queues for a connection.
-  const around: typeof gate.around = (request) => (sent, done) => {
-    if (sent.verb !== 'backup-read') return request(sent, done)
-    node.inFlight += 1
-    if (node.inFlight > 10 && !node.isClosed) node.closes += 1
-    node.isClosed ||= node.inFlight > 10
-    request(sent, (error, reply) => {
-      const { isClosed } = node
-      node.inFlight -= 1
-      node.isClosed &&= node.inFlight > 0
-      if (isClosed) done(new QuorateError('QUORATE_CONNECTION_FAILED', 'closed'), undefined)
-      else done(error, reply)
-    })
-  }
-  const options = { everyMs: 20_000, objectBytesMax: 16 * 256 * kib }
-  const journal = startJournal(cluster, {
-    ...options,
-    around: (request) => gate.around(around(request)),
+test('a pass also copies the records that are too large for its first reads', () => {
+  const journal = wideJournal({})
+  fillWide(16 * kib)
+  gate.isHeld = ({ verb }) => verb === 'backup-cut'
+  gate.at(cluster, () => {
+    gate.seen.length = 0
   })
   journal.nextPoint(60_000)
-  const { rounds } = journal
-  fillWide(32 * kib)
-  cluster.until('the round is stored', () => journal.rounds > rounds, 60_000)
-  // The first listing still includes the large records, so only the second pass is expected to be small.
-  for (let pass = 0; pass < 2; pass += 1) {
-    gate.isHeld = ({ verb }) => verb === 'backup-logs'
-    gate.at(cluster, () => fillWide(kib))
-  }
+  journal.stop()
+  // Only the reads after a cut have a last index, unless a pass finds such records.
+  expect(gate.seen.filter((read) => read.topicId && read.lastIndex !== undefined)).toEqual([])
+  expect(wideEnds(journal)).toEqual(Array(60).fill(2))
+})
+
+test('the passes of a cluster at an older feature level send few reads, and no field that it lacks', () => {
+  cluster = TestCluster.ready('journal-busy-older', 1, { level: 7, levelMax: 7 })
+  client = cluster.client('n1')
+  const { most, around } = watchReads()
+  const both: typeof around = (request) => gate.around(around(request))
+  const journal = wideJournal({ around: both })
+  gate.seen.length = 0
+  fillWide(kib)
+  cluster.pass(8000)
+  expect([requests('backup-cut'), requests('backup-read') >= 60]).toEqual([0, true])
+  expect(most.reads).toBe(2)
   journal.finish()
-  expect(node.closes).toBeGreaterThan(0)
-  const { shards } = verifiedPoint(cluster, journal).manifest
-  expect(shards.filter(({ topic }) => topic === 'wide').map(({ end }) => end.endOffset)).toEqual(
-    Array(60).fill(3),
-  )
+  expect(gate.seen.filter((read) => 'recentBytes' in read)).toEqual([])
+  expect(wideEnds(journal)).toEqual(Array(60).fill(2))
+})
+
+test('the journal lists the logs again after a failed read, and misses nothing', () => {
+  let failures = 0
+  const around: typeof gate.around = (request) =>
+    gate.around((sent, done) => {
+      if (sent.verb !== 'backup-read' || failures === 0) return request(sent, done)
+      failures -= 1
+      request(sent, () => done(new QuorateError('QUORATE_CONNECTION_FAILED', 'closed'), undefined))
+    })
+  const journal = wideJournal({ around })
+  gate.seen.length = 0
+  failures = 60
+  fillWide(kib)
+  cluster.pass(8000)
+  expect([failures, requests('backup-cut'), requests('backup-logs')]).toEqual([0, 0, 1])
+  journal.finish()
+  expect(wideEnds(journal)).toEqual(Array(60).fill(2))
+})
+
+test('the passes do not read a topic that was deleted before the last cut', () => {
+  const { journal } = slowJournal(0)
+  client.create('gone')
+  fill(client, 'gone', 3)
+  load(11)
+  const { topicId } = verifiedPoint(cluster, journal).manifest.shards.find(
+    ({ topic }) => topic === 'gone',
+  )!.shard
+  client.call('delete', 'gone')
+  load(6)
+  gate.seen.length = 0
+  load(6)
+  journal.stop()
+  expect(gate.seen.filter((read) => read.topicId === topicId)).toEqual([])
 })

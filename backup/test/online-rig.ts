@@ -15,6 +15,7 @@ export interface Seen {
   readonly address: string | undefined
   readonly topicId?: number
   readonly part?: string
+  readonly lastIndex?: number
 }
 
 /** Writes records of `sizeBytes` to partition 0. */

@@ -2,10 +2,16 @@
 // stores them. What a failed round has copied stays in the open object, for the next round to use.
 //
 // A busy cluster is also read between the cuts, in evenly spaced passes, and while an object is being uploaded. That
-// spreads the load on the nodes, and leaves little to copy between a cut and the upload of its point.
-import { latestLevel } from '@quorate/node/limits/level'
+// spreads the load on the nodes, and leaves little to copy between a cut and the upload of its point. Sends are slower
+// for as long as a pass lasts, so a pass does not list the logs first, and sends its reads in one burst.
+import { latestLevel, sizeLevel } from '@quorate/node/limits/level'
 import { all, sleep, type Task, waitFor } from '@quorate/node/scheduling/task'
-import { metadataKey, type ShardId, shardKey } from '@quorate/node/storage/log/log-entry'
+import {
+  metadataKey,
+  type ShardId,
+  type ShardKey,
+  shardKey,
+} from '@quorate/node/storage/log/log-entry'
 import { QuorateError } from '@quorate/protocol'
 import { newerFormat } from '../files/layout.ts'
 import { shardName } from '../files/manifest.ts'
@@ -14,8 +20,7 @@ import { type BackupCut, takeCut } from '../online/cut.ts'
 import { committedInFollowers, type Listing, listLogs } from '../online/listing.ts'
 import { type CopyTarget, copiesMax, LogCopy } from '../online/log-copy.ts'
 import { type BackupRun, incomplete } from '../online/run.ts'
-import { readsPerNodeMax, Sources } from '../online/sources.ts'
-import { EntrySizes } from './entry-sizes.ts'
+import { Sources } from '../online/sources.ts'
 import { type ChainEnd, type JournalWriter, rolledBackAdvice } from './journal-writer.ts'
 
 export interface RoundOptions {
@@ -35,17 +40,16 @@ export interface RoundOptions {
 const heartbeatMs = 100
 /**
  * The size of a pass, as a share of a full object. The last pass of a round comes after its cut and delays the point, so
- * it should have only 16 MiB. But a pass costs the nodes CPU time for each log, and so has at least 8 KiB for each log
- * that it lists, and 128 KiB for each that it reads.
+ * it should have only 16 MiB. But a pass costs the nodes CPU time for each log that it reads, and so has at least 128 KiB
+ * for each of them.
  */
-const passShare = { wanted: 2 ** -5, perListedLog: 2 ** -16, perChangedLog: 2 ** -12 }
+const passShare = { wanted: 2 ** -5, perChangedLog: 2 ** -12 }
 /**
- * A burst is a copy that sends many reads at once, so that each node answers them in one turn of its event loop. A copy
- * is a burst if its estimated size is at most `share` of a full object, which gives 32 MiB, and at most what the rate
- * limit allows in `rateMs`. `readsPerNode` replies of 1 MiB fit into the 64 MiB that a node queues for a connection. If
- * the estimate has missed many larger records, the node closes the connection, and the next copy is no burst.
+ * A burst has up to `reads` requests in flight, so that each node can answer its share in one turn of its event loop. Their
+ * replies together have at most `share` of a full object, which gives 32 MiB, and at most what the rate limit allows in
+ * `rateMs`. They therefore always fit into the 64 MiB that a node queues for a connection.
  */
-const burst = { share: 2 ** -4, rateMs: 1000, copies: 128, readsPerNode: 48 }
+const burst = { reads: 128, share: 2 ** -4, rateMs: 1000 }
 /** A pass should be smaller if the rate limit would make it last longer than this. */
 const passMs = 250
 /** The shortest time from the start of one pass to the start of the next. */
@@ -62,7 +66,6 @@ export class Rounds {
   readonly #run: BackupRun
   readonly #writer: JournalWriter
   readonly #sources: Sources
-  readonly #entrySizes = new EntrySizes()
   /** The logs of the newest stored point. */
   #stored: readonly PointLog[]
   /** The monotonic time after which the listing is too old to be used. */
@@ -75,8 +78,10 @@ export class Rounds {
   #passAtMs = 0
   /** True while a restore point is being stored. */
   #isStoringPoint = false
-  /** True if the last copy could not read a log. A burst may have caused that, so the next copy is no burst. */
-  #hasCopyFailed = false
+  /** The logs that were new or had grown at the last cut. */
+  #changed: ReadonlySet<ShardKey> = new Set()
+  /** The cluster's feature level at the last cut. */
+  #level = 0
   /** Ends the wait of `#runPasses` for the next pass. */
   #wake = (): void => {}
 
@@ -103,14 +108,23 @@ export class Rounds {
     return this.#passEveryMs < Number.POSITIVE_INFINITY
   }
 
-  /** Copies what is committed already, unless `mustEnd` returns true first. A log that cannot be read is left for later. */
+  get #isListingOld(): boolean {
+    return this.#sources.hasFailed || this.#run.monotonicMs() > this.#listingEndsMs
+  }
+
+  /**
+   * Copies what is committed already, unless `mustEnd` returns true first. It reads the logs that had changed at the last
+   * cut or listing. A log that cannot be read is left for later.
+   */
   *copyAhead(mustEnd: () => boolean): Task {
     this.#passAtMs = this.#run.monotonicMs()
-    yield* this.#listAgain()
-    const targets = [...this.#sources.listing.logs.values()]
-      .filter(({ shard }) => shardKey(shard) !== metadataKey)
-      .map((log) => ({ shard: log.shard, index: committedInFollowers(log) }))
-    yield* this.#copy(targets, mustEnd)
+    if (this.#isListingOld) yield* this.#listAgain()
+    const listed = [...this.#sources.listing.logs].flatMap(([key, log]) => {
+      const target = { shard: log.shard, index: committedInFollowers(log) }
+      const isBusy = this.#changed.has(key) || this.#endOf(log.shard) < target.index
+      return isBusy && key !== metadataKey ? [target] : []
+    })
+    yield* this.#copy(yield* this.#burst(listed, mustEnd, 'to the newest entry'), mustEnd)
   }
 
   /**
@@ -125,25 +139,27 @@ export class Rounds {
     const cut = yield* takeCut(this.#run, { pauseMs, retryMs })
     if (cut.level > latestLevel)
       throw newerFormat('the cluster', `feature level ${cut.level}`, latestLevel)
-    const changedLogs = this.#countChanged(cut)
-    if (changedLogs === 0 && cut.logs.length === this.#stored.length) {
+    this.#level = cut.level
+    this.#changed = this.#changedLogs(cut)
+    if (this.#changed.size === 0 && cut.logs.length === this.#stored.length) {
       this.#passEveryMs = Number.POSITIVE_INFINITY
       return cut
     }
     yield* sleep(heartbeatMs)
     const { logs: listed } = this.#sources.listing
-    const isListed = cut.logs.every(({ shard }) => listed.has(shardKey(shard)))
-    const isOld = this.#hasPasses || this.#run.monotonicMs() > this.#listingEndsMs
-    if (!isListed || isOld) yield* this.#listAgain()
+    // A listing with deleted logs would make the passes read them.
+    const isListed =
+      listed.size === cut.logs.length && cut.logs.every(({ shard }) => listed.has(shardKey(shard)))
+    if (!isListed || this.#isListingOld) yield* this.#listAgain()
     yield* this.#copyToCut(cut)
     const point = this.#pointOf(cut)
-    this.#planPasses(changedLogs)
+    this.#planPasses()
     yield* this.#storePoint(point, isLast)
     return cut
   }
 
-  /** Returns the number of logs of a cut that are new or have grown since the newest stored point. Throws if one has shrunk. */
-  #countChanged({ logs }: BackupCut): number {
+  /** Returns the logs of a cut that are new or have grown since the newest stored point. Throws if one has shrunk. */
+  #changedLogs({ logs }: BackupCut): Set<ShardKey> {
     const ends = new Map(this.#stored.map(({ shard, end }) => [shardKey(shard), end.index]))
     const shorter = logs.find(({ shard, index }) => index < (ends.get(shardKey(shard)) ?? 0))
     if (shorter !== undefined) {
@@ -152,19 +168,19 @@ export class Rounds {
         `the journal has entries of ${name} that the cluster lacks; ${rolledBackAdvice}`,
       )
     }
-    return logs.filter(({ shard, index }) => ends.get(shardKey(shard)) !== index).length
+    const changed = logs.filter(({ shard, index }) => ends.get(shardKey(shard)) !== index)
+    return new Set(changed.map(({ shard }) => shardKey(shard)))
   }
 
   /** Divides the next round into passes, on the assumption that it will be as large as this one. */
-  #planPasses(changedLogs: number): void {
+  #planPasses(): void {
     const { everyMs, bytesPerSecond } = this.#options
     const roundBytes = this.#sources.readBytes - this.#readBytesAtCut
     this.#readBytesAtCut = this.#sources.readBytes
     const { objectBytesMax } = this.#writer
-    const { wanted, perListedLog, perChangedLog } = passShare
+    const { wanted, perChangedLog } = passShare
     const wantedBytes = Math.min(objectBytesMax * wanted, (bytesPerSecond * passMs) / 1000)
-    const listedLogs = this.#sources.listing.logs.size
-    const leastBytes = objectBytesMax * (listedLogs * perListedLog + changedLogs * perChangedLog)
+    const leastBytes = objectBytesMax * this.#changed.size * perChangedLog
     const passes = Math.ceil(roundBytes / Math.max(wantedBytes, leastBytes))
     this.#passEveryMs =
       passes > 1 ? Math.max(passEveryMsMin, Math.ceil(everyMs / passes)) : Number.POSITIVE_INFINITY
@@ -209,6 +225,10 @@ export class Rounds {
   *#copyToCut({ logs }: BackupCut): Task {
     const partitions = logs.filter(({ shard }) => shardKey(shard) !== metadataKey)
     const metadata = logs.filter(({ shard }) => shardKey(shard) === metadataKey)
+    if (this.#hasPasses) {
+      const behind = partitions.filter(({ shard, index }) => this.#endOf(shard) < index)
+      yield* this.#burst(behind, () => false, 'to the target')
+    }
     for (const targets of [partitions, metadata]) {
       if ((yield* this.#copy(targets)) === undefined) continue
       // The replicas may have moved since the listing.
@@ -241,44 +261,69 @@ export class Rounds {
   *#copy(targets: readonly CopyTarget[], mustEnd = (): boolean => false): Task<string | undefined> {
     const writer = this.#writer
     const entriesLeft = (): number =>
-      targets.reduce(
-        (sum, { shard, index }) => sum + Math.max(0, index - writer.log(shard).last.index),
-        0,
-      )
+      targets.reduce((sum, { shard, index }) => sum + Math.max(0, index - this.#endOf(shard)), 0)
     const attempt = new CopyAttempt(
       this.#sources,
       () => writer.isFull || mustEnd(),
       this.#progressOf(entriesLeft),
     )
-    const isBurst = this.#isBurst(targets)
-    this.#sources.readsPerNode = isBurst ? burst.readsPerNode : readsPerNodeMax
     while (entriesLeft() > 0 && !mustEnd()) {
-      const queue = targets
-        .filter(({ shard, index }) => writer.log(shard).last.index < index)
-        .values()
-      const length = Math.min(targets.length, isBurst ? burst.copies : copiesMax)
-      const copies = Array.from({ length }, () => this.#copyFrom(queue, attempt))
-      const tasks = writer.isFull ? [this.#store(), ...copies] : copies
-      yield* all(tasks.map((task) => attempt.run(task)))
-      if (attempt.failure !== undefined) {
-        if (!this.#isStoringPoint) writer.rollBack()
-        throw attempt.failure.error
-      }
+      const queue = targets.filter(({ shard, index }) => this.#endOf(shard) < index).values()
+      const length = Math.min(targets.length, copiesMax)
+      yield* this.#runCopies(
+        attempt,
+        Array.from({ length }, () => this.#copyFrom(queue, attempt)),
+      )
       if (!writer.isFull) break
     }
-    const obstacle = entriesLeft() === 0 ? undefined : attempt.obstacle
-    this.#hasCopyFailed = obstacle !== undefined
-    return obstacle
+    return entriesLeft() === 0 ? undefined : attempt.obstacle
   }
 
-  /** Returns true if a copy is expected to be small. Only passes list the logs often enough to tell. */
-  #isBurst(targets: readonly CopyTarget[]): boolean {
-    if (!this.#hasPasses || this.#hasCopyFailed) return false
-    let bytes = 0
-    for (const { shard, index } of targets)
-      bytes += Math.max(0, index - this.#writer.log(shard).last.index) * this.#entrySizes.of(shard)
+  /**
+   * Reads each log once, which usually gets all of its new entries from a node's memory. Returns the targets, each with
+   * the index that its replica has committed now if the read has succeeded. The caller must `#copy` what is left.
+   */
+  *#burst(
+    targets: readonly CopyTarget[],
+    mustEnd: () => boolean,
+    extent: 'to the target' | 'to the newest entry',
+  ): Task<CopyTarget[]> {
+    if (mustEnd()) return []
+    const writer = this.#writer
+    const attempt = new CopyAttempt(
+      this.#sources,
+      () => writer.isFull || mustEnd(),
+      () => {},
+    )
+    // Older nodes cannot limit a reply, so they get only a few reads at a time.
+    const canLimit = this.#level >= sizeLevel
+    const length = Math.min(targets.length, canLimit ? burst.reads : copiesMax)
     const ofRate = (this.#options.bytesPerSecond * burst.rateMs) / 1000
-    return bytes <= Math.min(this.#writer.objectBytesMax * burst.share, ofRate)
+    const recentBytes = Math.floor(Math.min(writer.objectBytesMax * burst.share, ofRate) / length)
+    const committed = new Map<ShardId, number | undefined>()
+    const queue = targets.values()
+    function* readEach(): Task {
+      for (const { shard, index } of queue) {
+        if (attempt.mustPause()) return
+        const limit = {
+          ...(canLimit && { recentBytes }),
+          ...(extent === 'to the target' && { lastIndex: index }),
+        }
+        const copy = new LogCopy(shard, writer.log(shard), attempt, true)
+        committed.set(shard, yield* copy.copyOnce(index, limit))
+      }
+    }
+    yield* this.#runCopies(attempt, Array.from({ length }, readEach))
+    return targets.map(({ shard, index }) => ({ shard, index: committed.get(shard) ?? index }))
+  }
+
+  /** Runs copies until all have ended, and meanwhile stores the open object if it is full. */
+  *#runCopies(attempt: CopyAttempt, copies: readonly Task[]): Task {
+    const tasks = this.#writer.isFull ? [this.#store(), ...copies] : copies
+    yield* all(tasks.map((task) => attempt.run(task)))
+    if (attempt.failure === undefined) return
+    if (!this.#isStoringPoint) this.#writer.rollBack()
+    throw attempt.failure.error
   }
 
   *#copyFrom(queue: Iterable<CopyTarget>, attempt: CopyAttempt): Task {
@@ -322,9 +367,12 @@ export class Rounds {
     const listing = yield* listLogs(this.#run)
     if (listing.clusterId !== this.#sources.listing.clusterId)
       throw new QuorateError('QUORATE_WRONG_CLUSTER', 'another cluster has replaced the old one')
-    this.#entrySizes.update(this.#sources.listing, listing)
     this.#sources.listing = listing
     this.#listingEndsMs = this.#run.monotonicMs() + listingMs
+  }
+
+  #endOf(shard: ShardId): number {
+    return this.#writer.log(shard).last.index
   }
 
   #nameOf(shard: ShardId): string {

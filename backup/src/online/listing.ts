@@ -94,7 +94,7 @@ export function committedInFollowers(log: ListedLog): number {
 }
 
 /** Returns the size of a log's largest replica. */
-export function sizeOfLog({ replicas }: ListedLog): number {
+function sizeOfLog({ replicas }: ListedLog): number {
   return Math.max(...replicas.map(({ sizeBytes }) => sizeBytes))
 }
 

@@ -100,6 +100,23 @@ export class LogCopy<Sink extends LogSink = LogSink> {
     return 'copied'
   }
 
+  /**
+   * Reads once from a replica that had committed `listedIndex`, and appends the entries of its reply. Returns the index
+   * that the replica has committed now, or undefined if the read has failed. `copyTo` deals with every other setback.
+   */
+  *copyOnce(
+    listedIndex: number,
+    limit: Pick<BackupReadRequest, 'lastIndex' | 'recentBytes'>,
+  ): Task<number | undefined> {
+    const replica = this.dependencies.sources.choose(this.shard, listedIndex, new Set())
+    if (replica === undefined) return undefined
+    const index = this.writer.last.index + 1
+    const read = yield* this.read(replica, { part: 'entries', index, ...limit })
+    if ('error' in read) return undefined
+    if (read.value.data.byteLength > 0) this.#append(read.value)
+    return read.value.commitIndex
+  }
+
   /** Returns false if the state at `start` must be read. */
   protected begin(start: LogMark): boolean {
     this.hasStart = this.writer.begin(start)
@@ -147,8 +164,10 @@ export class LogCopy<Sink extends LogSink = LogSink> {
     const index = this.writer.last.index + 1
     const read = yield* this.read(replica, { part: 'entries', index, lastIndex })
     if ('error' in read) return setbackOf(read.error)
-    const { data, endsSegment } = read.value
-    if (data.byteLength === 0) return lacking(read.value, index)
+    return read.value.data.byteLength === 0 ? lacking(read.value, index) : this.#append(read.value)
+  }
+
+  #append({ data, endsSegment }: BackupPiece): Setback | undefined {
     const entries = decodeEntries(data)
     if (entries === undefined) return { fault: 'its entries cannot be decoded' }
     try {

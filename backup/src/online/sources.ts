@@ -10,8 +10,11 @@ import type { BackupReadRequest } from '@quorate/protocol/private'
 import { committedIn, type ListedReplica, type Listing } from './listing.ts'
 import { type BackupRun, giveUpMs, incomplete } from './run.ts'
 
-/** The number of reads of data that one node usually serves at a time. A second one hides the round trip. */
-export const readsPerNodeMax = 2
+/**
+ * The number of reads that one node serves at a time. A second one hides the round trip. Reads with `recentBytes` may
+ * exceed it, because their caller limits their total size.
+ */
+const readsPerNodeMax = 2
 /** A follower that is more entries behind is asked only after the leader, because its log start may be old. */
 const lagMax = 1024
 /** How long a node is left alone after it has said that repairs go first. */
@@ -26,21 +29,20 @@ interface NodeReads {
   /** The time since which the node has refused every read as overloaded, if it has. */
   busySinceMs?: number | undefined
   inFlight: number
-  readonly waiting: (() => void)[]
+  readonly waiting: { readonly isRecent: boolean; readonly start: () => void }[]
   isTimerSet: boolean
 }
 
 export class Sources {
   /** The bytes of states and entries that have arrived. */
   readBytes = 0
-  /** The number of reads that one node may have in flight. */
-  readsPerNode: number = readsPerNodeMax
   readonly #run: BackupRun
   readonly #bytesPerMs: number
   readonly #nodes = new Map<string, NodeReads>()
   #listing: Listing
   /** The nodes that have failed since the listing. They are not asked again before the next listing. */
   readonly #unreachable = new Map<string, QuorateError>()
+  #hasFailed = false
 
   constructor(run: BackupRun, listing: Listing, bytesPerSecond: number) {
     this.#run = run
@@ -55,6 +57,12 @@ export class Sources {
   set listing(listing: Listing) {
     this.#listing = listing
     this.#unreachable.clear()
+    this.#hasFailed = false
+  }
+
+  /** True if a read has failed since the listing, which may therefore be out of date. */
+  get hasFailed(): boolean {
+    return this.#hasFailed
   }
 
   /** The error of a node that could not be listed or read, if there is one. */
@@ -90,7 +98,7 @@ export class Sources {
   *read(replica: ListedReplica, body: BackupReadRequest): Task<CallResult<BackupPiece>> {
     const reads = this.#readsOf(replica.node)
     yield* waitFor((resume) => {
-      reads.waiting.push(resume)
+      reads.waiting.push({ isRecent: body.recentBytes !== undefined, start: resume })
       this.#startDue(reads)
     })
     const outcome = yield* this.#send(replica, body)
@@ -109,17 +117,19 @@ export class Sources {
         const detail = `${replica.node} has been overloaded for 1 minute`
         this.#unreachable.set(replica.node, incomplete(detail))
       }
-    }
+    } else this.#hasFailed = true
     this.#startDue(reads)
     return outcome
   }
 
   #startDue(reads: NodeReads): void {
-    while (reads.waiting.length > 0 && reads.inFlight < this.readsPerNode && !reads.isTimerSet) {
+    for (let next = reads.waiting[0]; next && !reads.isTimerSet; next = reads.waiting[0]) {
+      if (!next.isRecent && reads.inFlight >= readsPerNodeMax) return
       const waitMs = reads.notBeforeMs - this.#run.monotonicMs()
       if (waitMs <= 0) {
         reads.inFlight += 1
-        reads.waiting.shift()!()
+        reads.waiting.shift()
+        next.start()
       } else {
         reads.isTimerSet = true
         this.#run.after(Math.ceil(waitMs), () => {

@@ -7,7 +7,9 @@ import type { BackupReadRequest } from '@quorate/protocol/private'
 import type { LogPoint } from '@quorate/raft'
 import type { Respond } from '../api/request.ts'
 import { limits } from '../limits/limits.ts'
+import { encodeEntries } from '../storage/log/entry-format.ts'
 import { type ShardId, shardKey } from '../storage/log/log-entry.ts'
+import type { EncodedEntries } from '../storage/log/log-view.ts'
 import type { ShardLog, Storage } from '../storage/storage.ts'
 import { encodeBackupPiece, type PieceHead } from './backup-piece.ts'
 import type { SnapshotPacer } from './snapshot-pacer.ts'
@@ -80,13 +82,20 @@ function readPoint(log: ShardLog, index: number, done: Respond<Chunks>): void {
 
 /** Reads committed entries. A reply never crosses the end of a segment, so that a backup can end a file there. */
 function readEntries(log: ShardLog, wanted: BackupReadRequest, done: Respond<Chunks>): void {
-  const { index, lastIndex = log.commitIndex } = wanted
+  const { index, lastIndex = log.commitIndex, recentBytes } = wanted
   const segmentEnd = log.segmentEndFrom(index)
   const last = Math.min(lastIndex, log.commitIndex, segmentEnd ?? lastIndex)
-  const limit = { index: Math.max(index, last), bytes: limits.backupPieceBytes }
-  log.readEncoded(index, limit, (error, bytes, count) => {
-    if (error !== undefined || count === 0) done(failedRead(log, index, error))
-    else done(pieceOf(log, { endsSegment: index + count - 1 === segmentEnd }, bytes))
+  const bytesMax = Math.min(limits.backupPieceBytes, recentBytes ?? Number.POSITIVE_INFINITY)
+  const limit = { index: Math.max(index, last), bytes: bytesMax }
+  const reply = ({ bytes, count }: EncodedEntries): void =>
+    done(pieceOf(log, { endsSegment: count > 0 && index + count - 1 === segmentEnd }, bytes))
+  if (recentBytes !== undefined) {
+    reply(log.readRecent(index, limit))
+    return
+  }
+  log.read({ index }, limit, (error, _previous, entries) => {
+    if (error !== undefined || entries.length === 0) done(failedRead(log, index, error))
+    else reply({ bytes: encodeEntries(entries), count: entries.length })
   })
 }
 

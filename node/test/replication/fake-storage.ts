@@ -6,7 +6,7 @@ import type { Configuration, HardState } from '@quorate/raft'
 import { chainText, logBegin } from '../../src/storage/log/chain.ts'
 import { encodeEntries } from '../../src/storage/log/entry-format.ts'
 import type { LogEntry, ShardId } from '../../src/storage/log/log-entry.ts'
-import type { EncodedReadDone } from '../../src/storage/log/log-view.ts'
+import type { EncodedEntries } from '../../src/storage/log/log-view.ts'
 import type {
   Checkpoint,
   LogHole,
@@ -136,10 +136,8 @@ export class FakeLog implements ShardLog {
     if (!this.rolls.includes(index)) this.rolls.push(index)
   }
 
-  readEncoded(index: number, limit: ReadLimit, done: EncodedReadDone): void {
-    this.read({ index }, limit, (error, _previous, entries) =>
-      done(error, encodeEntries(entries), entries.length),
-    )
+  readRecent(): EncodedEntries {
+    return { bytes: encodeEntries([]), count: 0 }
   }
 
   read(from: ReadFrom, limit: ReadLimit, done: ReadDone): void {

@@ -3,11 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
 import { encodeEntries } from '../../src/storage/log/entry-format.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
-import {
-  type EncodedReadDone,
-  logBeginMark,
-  type ReadDone,
-} from '../../src/storage/log/log-view.ts'
+import { logBeginMark, type ReadDone } from '../../src/storage/log/log-view.ts'
 import { EntryRing, notInRing } from '../../src/storage/shard-log/entry-ring.ts'
 import type { ShardLogState } from '../../src/storage/shard-log/shard-log.ts'
 import { Tail } from '../../src/storage/shard-log/tail.ts'
@@ -108,7 +104,7 @@ describe('a node with many active logs', () => {
     expect(contentOf(node.readAll(keys[0]))).toEqual(contentOf(written))
   })
 
-  test('returns the same entries in their disk format, wherever they are stored', () => {
+  test('returns the entries in memory in their disk format, and never more bytes than the limit', () => {
     const node = openNode('encoded')
     const written = write(node, 30)
     written.push(...write(node, 1, keys.slice(0, 1)))
@@ -125,10 +121,9 @@ describe('a node with many active logs', () => {
         const [, , entries] = node.wait<Parameters<ReadDone>>((done) =>
           log.read({ index }, limit, done),
         )
-        const [error, bytes, count] = node.wait<Parameters<EncodedReadDone>>((done) =>
-          log.readEncoded(index, limit, done),
-        )
-        expect([error, count]).toEqual([undefined, entries.length])
+        const { bytes, count } = log.readRecent(index, limit)
+        const isServed = log.isInMemory(index) && written[index - 1]!.sizeBytes <= limit.bytes
+        expect(count).toBe(isServed ? entries.length : 0)
         const expected = encodeEntries(written.slice(index - 1, index - 1 + count))
         expect(Buffer.compare(joinChunks(bytes), joinChunks(expected))).toBe(0)
       }

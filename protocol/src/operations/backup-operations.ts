@@ -17,7 +17,7 @@ import {
   text,
 } from '../schema/schema.ts'
 import { nothing } from './changes.ts'
-import { backupLevel, backupTimeLevel } from './feature-levels.ts'
+import { backupLevel, backupTimeLevel, sizeLevel } from './feature-levels.ts'
 import { encoded, operation } from './operation.ts'
 import { takesBackups } from './rights.ts'
 
@@ -54,6 +54,11 @@ const readFields = {
   offset: optional(count),
   /** For `entries`, the last index that the reply may include. */
   lastIndex: optional(count),
+  /**
+   * For `entries`, restricts the reply to the entries that the node has in memory, and to this many bytes. The reply is
+   * empty if the first entry is larger or is only on disk.
+   */
+  recentBytes: optional(count),
 }
 export interface BackupReadRequest extends Shape<typeof readFields> {}
 
@@ -89,7 +94,7 @@ export const backupOperations = {
     reply: encoded<Chunks>('binary BackupPiece'),
     needs: takesBackups,
     changes: nothing,
-    level: backupLevel,
+    level: ({ recentBytes }) => (recentBytes === undefined ? backupLevel : sizeLevel),
     retry: 'safe',
     servedBy: 'any',
     withoutQuorum: true,

@@ -37,12 +37,11 @@ export type ReadDone = (
   entries: readonly LogEntry[],
 ) => void
 
-/** The callback of a read that returns `count` entries in their disk format. */
-export type EncodedReadDone = (
-  error: QuorateError | undefined,
-  bytes: Chunks,
-  count: number,
-) => void
+/** `count` entries in their disk format. */
+export interface EncodedEntries {
+  readonly bytes: Chunks
+  readonly count: number
+}
 
 export interface TimedOffset {
   readonly offset: number
@@ -130,8 +129,11 @@ export interface ShardLog {
   segmentEndFrom(index: number): number | undefined
   /** Reads entries. `done` may be called synchronously, for example if the entries are in memory. */
   read(from: ReadFrom, limit: ReadLimit, done: ReadDone): void
-  /** Works like `read` followed by `encodeEntries`, but does not decode the entries that are in the ring buffer. */
-  readEncoded(index: number, limit: ReadLimit, done: EncodedReadDone): void
+  /**
+   * Returns entries from memory, in their disk format. Unlike `read`, it returns none if the first entry is only on disk
+   * or exceeds `limit.bytes`.
+   */
+  readRecent(index: number, limit: ReadLimit): EncodedEntries
   /** Returns the times between which the record with this offset was appended. It reads nothing from disk. */
   storedBetween(offset: number): TimeRange
   /**

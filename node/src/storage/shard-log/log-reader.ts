@@ -2,7 +2,7 @@
 // segment through the gate for background IO. The header, payload and chain of every entry from
 // disk are verified, so damage never spreads to a peer or a reader. A read returns entries from
 // memory or from a single file, so it may return fewer than were requested.
-import { allocate, chunksOf, QuorateError } from '@quorate/protocol'
+import { allocate, chunksOf, emptyChunks, QuorateError } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import { invariant, required } from '../../observe/invariants.ts'
 import type { IoGate } from '../../scheduling/io-gate.ts'
@@ -14,7 +14,7 @@ import { encodeEntries, entryHeaderBytes, entryOf, verifyEntry } from '../log/en
 import { EntryScanner } from '../log/entry-scanner.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 import type {
-  EncodedReadDone,
+  EncodedEntries,
   ReadDone,
   ReadFrom,
   ReadLimit,
@@ -75,20 +75,16 @@ export class LogReader {
     else this.#readFrom(log, from, limit, done)
   }
 
-  readEncoded(log: ShardLogState, index: number, limit: ReadLimit, done: EncodedReadDone): void {
+  readRecent(log: ShardLogState, index: number, limit: ReadLimit): EncodedEntries {
     const isReadable =
       !log.dropped && index >= log.firstIndex && log.damaged.at(index) === undefined
-    const inMemory =
-      isReadable && log.isInMemory(index) ? selectInMemory(log, index, limit) : undefined
-    if (inMemory === undefined || inMemory.copies.length === 0) {
-      this.read(log, { index }, limit, (error, _previous, entries) =>
-        done(error, encodeEntries(entries), entries.length),
-      )
-      return
-    }
-    const { copies, cached } = inMemory
-    const bytes = chunksOf(log.owner.ring.readEncoded(copies), ...encodeEntries(cached).pieces)
-    done(undefined, bytes, copies.length + cached.length)
+    const first = isReadable && log.isInMemory(index) ? log.tail.get(index) : undefined
+    if (first === undefined || first.sizeBytes > limit.bytes)
+      return { bytes: emptyChunks, count: 0 }
+    const { copies, cached } = selectInMemory(log, index, limit)
+    const fromRing = copies.length === 0 ? [] : [log.owner.ring.readEncoded(copies)]
+    const bytes = chunksOf(...fromRing, ...encodeEntries(cached).pieces)
+    return { bytes, count: copies.length + cached.length }
   }
 
   #readFrom(log: ShardLogState, from: ReadFrom, limit: ReadLimit, done: ReadDone): void {

@@ -9,7 +9,7 @@ import { outOfBounds, required } from '../../observe/invariants.ts'
 import type { LogHole } from '../log/damage.ts'
 import { type LogEntry, type ShardId, type ShardKey, shardKey } from '../log/log-entry.ts'
 import type {
-  EncodedReadDone,
+  EncodedEntries,
   LogMark,
   ReadDone,
   ReadFrom,
@@ -442,8 +442,8 @@ export class ShardLogState implements ShardLog {
     this.owner.reader.read(this, from, limit, done)
   }
 
-  readEncoded(index: number, limit: ReadLimit, done: EncodedReadDone): void {
-    this.owner.reader.readEncoded(this, index, limit, done)
+  readRecent(index: number, limit: ReadLimit): EncodedEntries {
+    return this.owner.reader.readRecent(this, index, limit)
   }
 
   storedBetween(offset: number): TimeRange {
