@@ -31,7 +31,7 @@ import { backupPairs, baselinePairs, type IntervalPair } from './sender-pairs.ts
 import { type TurnTarget, turn } from './turn.ts'
 
 export interface ContinuousBenchOptions {
-  /** The number of turns with pairs of intervals at half of the highest rate. The other rates get a third as many. */
+  /** The number of turns with pairs of intervals at half of the highest rate. The other rates get one turn each. */
   readonly rounds: number
   readonly warmUpSeconds: number
   readonly sharesCores?: boolean
@@ -67,9 +67,9 @@ export function continuousBackup(options: ContinuousBenchOptions): Promise<Bench
     }
     const senderPairs: SenderPair[] = []
     for (const [load, perSecond, turns, pairs] of [
-      ['As fast as possible', unpaced, rounds / 3, 2],
+      ['As fast as possible', unpaced, 1, 4],
       ['Half of the highest rate', highest / 2, rounds, pairsPerTurn],
-      ['A tenth of the highest rate', highest / 10, rounds / 3, pairsPerTurn],
+      ['A tenth of the highest rate', highest / 10, 1, pairsPerTurn],
     ] as const) {
       const takeTurn = (): Promise<IntervalPair[]> => backupPairs(target, to, perSecond, pairs)
       senderPairs.push(...(await pairsOfTurns(load, turns, takeTurn)))

@@ -22,6 +22,8 @@ export interface IntervalPair {
 
 const intervalMs = everySeconds * 1000
 const catchUpMsMax = 30_000
+/** A new topic makes the nodes compile some code again, which would count against the first interval of each turn. */
+const leadInMs = 4 * intervalMs
 
 export async function backupPairs(
   target: TurnTarget,
@@ -71,7 +73,7 @@ function takePairs(
     for (const program of running) await program.kill()
     await to.store.removeAll()
   }
-  return whileSending(target, perSecond, takeAll, { leadInMs: 2 * intervalMs, finish })
+  return whileSending(target, perSecond, takeAll, { leadInMs, finish })
 }
 
 async function measurePair(measure: Measure, pids: readonly number[]): Promise<IntervalPair> {

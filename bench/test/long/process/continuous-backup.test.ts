@@ -18,7 +18,7 @@ test.skipIf(!areS3ServersInstalled())(
       ...longTurns.map(({ sends }) => sends),
       ...senderPairs.map(({ during }) => during),
     ]
-    expect(turns.map(({ failed }) => failed)).toEqual([0, 0, 0, 0, 0, 0, 0, 0])
+    expect(turns.map(({ failed }) => failed)).toEqual(Array(10).fill(0))
   },
   480_000,
 )
