@@ -1,7 +1,9 @@
 // The journal of a busy cluster reads between its cuts and during its uploads, so that it keeps up.
 import { eventClass, simulatedEpochMs } from '@quorate/actors/testing'
+import { decodeBackupPiece, encodeBackupPiece } from '@quorate/node/replication/backup-piece'
 import { DiskError } from '@quorate/node/storage/disk/disk'
 import { QuorateError } from '@quorate/protocol'
+import type { BackupReadRequest } from '@quorate/protocol/private'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { TestClient } from '../../node/test/node/client.ts'
 import { TestCluster } from '../../node/test/node/cluster.ts'
@@ -197,7 +199,7 @@ test('a pass also copies the records that are too large for its first reads', ()
   })
   journal.nextPoint(60_000)
   journal.stop()
-  // Only the reads after a cut have a last index, unless a pass finds such records.
+  // The passes have copied everything, so no partition is read up to an index of the cut.
   expect(gate.seen.filter((read) => read.topicId && read.lastIndex !== undefined)).toEqual([])
   expect(wideEnds(journal)).toEqual(Array(60).fill(2))
 })
@@ -244,10 +246,55 @@ test('the passes do not read a topic that was deleted before the last cut', () =
   const { topicId } = verifiedPoint(cluster, journal).manifest.shards.find(
     ({ topic }) => topic === 'gone',
   )!.shard
-  client.call('delete', 'gone')
-  load(6)
-  gate.seen.length = 0
-  load(6)
+  gate.isHeld = ({ verb }) => verb === 'backup-cut'
+  load(3)
+  gate.at(cluster, () => {
+    client.call('delete', 'gone')
+    gate.seen.length = 0
+  })
+  load(4)
   journal.stop()
+  expect(requests('backup-read')).toBeGreaterThan(3)
   expect(gate.seen.filter((read) => read.topicId === topicId)).toEqual([])
+})
+
+test('a busy journal that has fallen behind goes on reading while it stores a full object', () => {
+  const { journal, seen } = slowJournal(1000, {
+    objectBytesMax: 1500 * kib,
+    bytesPerSecond: Number.POSITIVE_INFINITY,
+  })
+  load(12)
+  const before = seen.readsWhileStoring.length
+  fill(client, 'orders', 200, 50 * kib)
+  journal.finish()
+  const parts = seen.readsWhileStoring.slice(before, -2)
+  expect(parts.length).toBeGreaterThan(2)
+  expect(parts.filter((reads) => reads < 2)).toEqual([])
+  expect(recordsIn(journal)).toBe(320)
+})
+
+test('the logs are listed again after a cut has found a follower behind', () => {
+  cluster = TestCluster.ready('journal-busy-follower', 3)
+  client = cluster.client('n1')
+  client.create('orders', { replicas: 3 })
+  const stuck = { address: undefined as string | undefined, commitIndex: 0 }
+  // This follower acts as if it had stopped replicating, although it still answers the command.
+  const around: typeof gate.around = (request) =>
+    gate.around((sent, done) => {
+      const { index = 0, topicId = 0 } = sent.body as Partial<BackupReadRequest>
+      if (sent.address !== stuck.address || topicId === 0) return request(sent, done)
+      stuck.commitIndex ||= index - 1
+      request(sent, (_, reply) => {
+        const { start } = decodeBackupPiece(reply!)!
+        done(undefined, encodeBackupPiece({ start, commitIndex: stuck.commitIndex }))
+      })
+    })
+  const { journal } = slowJournal(0, { around })
+  load(12)
+  stuck.address = gate.seen.findLast((read) => read.topicId && !read.lastIndex)!.address
+  gate.seen.length = 0
+  load(10)
+  expect(requests('backup-logs')).toBeGreaterThan(0)
+  journal.finish()
+  expect(recordsIn(journal)).toBe(220)
 })

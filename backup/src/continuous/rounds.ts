@@ -2,8 +2,8 @@
 // stores them. What a failed round has copied stays in the open object, for the next round to use.
 //
 // A busy cluster is also read between the cuts, in evenly spaced passes, and while an object is being uploaded. That
-// spreads the load on the nodes, and leaves little to copy between a cut and the upload of its point. Sends are slower
-// for as long as a pass lasts, so a pass does not list the logs first, and sends its reads in one burst.
+// spreads the load on the nodes, and leaves little to copy between a cut and the upload of its point. A pass raises the
+// producers' latency while it runs. To keep it short, it reuses the last listing and sends its reads in one burst.
 import { latestLevel, sizeLevel } from '@quorate/node/limits/level'
 import { all, sleep, type Task, waitFor } from '@quorate/node/scheduling/task'
 import {
@@ -45,7 +45,7 @@ const heartbeatMs = 100
  */
 const passShare = { wanted: 2 ** -5, perChangedLog: 2 ** -12 }
 /**
- * A burst has up to `reads` requests in flight, so that each node can answer its share in one turn of its event loop. Their
+ * A burst has up to `reads` requests in flight, so that each node can answer its share in one turn of its event loop. Those
  * replies together have at most `share` of a full object, which gives 32 MiB, and at most what the rate limit allows in
  * `rateMs`. They therefore always fit into the 64 MiB that a node queues for a connection.
  */
@@ -109,16 +109,17 @@ export class Rounds {
   }
 
   get #isListingOld(): boolean {
-    return this.#sources.hasFailed || this.#run.monotonicMs() > this.#listingEndsMs
+    return this.#sources.hasSetback || this.#run.monotonicMs() > this.#listingEndsMs
   }
 
   /**
-   * Copies what is committed already, unless `mustEnd` returns true first. It reads the logs that had changed at the last
-   * cut or listing. A log that cannot be read is left for later.
+   * Copies what is committed already, unless `mustEnd` returns true first. It reads the logs that had grown at the last
+   * cut, and those that the listing shows ahead of the journal. A log that cannot be read is left for later.
    */
   *copyAhead(mustEnd: () => boolean): Task {
     this.#passAtMs = this.#run.monotonicMs()
-    if (this.#isListingOld) yield* this.#listAgain()
+    // There is no burst while the object is full, so only a listing can tell how far the logs have grown.
+    if (this.#isListingOld || this.#writer.isFull) yield* this.#listAgain()
     const listed = [...this.#sources.listing.logs].flatMap(([key, log]) => {
       const target = { shard: log.shard, index: committedInFollowers(log) }
       const isBusy = this.#changed.has(key) || this.#endOf(log.shard) < target.index
@@ -147,7 +148,7 @@ export class Rounds {
     }
     yield* sleep(heartbeatMs)
     const { logs: listed } = this.#sources.listing
-    // A listing with deleted logs would make the passes read them.
+    // The logs are listed again if one was created or deleted, so that the passes do not read deleted logs.
     const isListed =
       listed.size === cut.logs.length && cut.logs.every(({ shard }) => listed.has(shardKey(shard)))
     if (!isListed || this.#isListingOld) yield* this.#listAgain()
@@ -280,16 +281,17 @@ export class Rounds {
   }
 
   /**
-   * Reads each log once, which usually gets all of its new entries from a node's memory. Returns the targets, each with
-   * the index that its replica has committed now if the read has succeeded. The caller must `#copy` what is left.
+   * Reads each log once, which usually gets all of its new entries from a node's memory. Returns the targets for `#copy`,
+   * which must follow. A log that was read gets its replica's commit index as its target, and the others keep theirs.
+   * Nothing is read while the object is full, because only `#copy` goes on reading for as long as the upload takes.
    */
   *#burst(
     targets: readonly CopyTarget[],
     mustEnd: () => boolean,
     extent: 'to the target' | 'to the newest entry',
-  ): Task<CopyTarget[]> {
-    if (mustEnd()) return []
+  ): Task<readonly CopyTarget[]> {
     const writer = this.#writer
+    if (writer.isFull) return targets
     const attempt = new CopyAttempt(
       this.#sources,
       () => writer.isFull || mustEnd(),

@@ -101,14 +101,14 @@ export class LogCopy<Sink extends LogSink = LogSink> {
   }
 
   /**
-   * Reads once from a replica that had committed `listedIndex`, and appends the entries of its reply. Returns the index
-   * that the replica has committed now, or undefined if the read has failed. `copyTo` deals with every other setback.
+   * Reads once, preferably from a follower that had committed `targetIndex`, and appends the entries of the reply unless
+   * they are damaged. Returns the replica's current commit index, or undefined if the read has failed. It never retries.
    */
   *copyOnce(
-    listedIndex: number,
+    targetIndex: number,
     limit: Pick<BackupReadRequest, 'lastIndex' | 'recentBytes'>,
   ): Task<number | undefined> {
-    const replica = this.dependencies.sources.choose(this.shard, listedIndex, new Set())
+    const replica = this.dependencies.sources.choose(this.shard, targetIndex, new Set())
     if (replica === undefined) return undefined
     const index = this.writer.last.index + 1
     const read = yield* this.read(replica, { part: 'entries', index, ...limit })

@@ -42,7 +42,7 @@ export class Sources {
   #listing: Listing
   /** The nodes that have failed since the listing. They are not asked again before the next listing. */
   readonly #unreachable = new Map<string, QuorateError>()
-  #hasFailed = false
+  #hasSetback = false
 
   constructor(run: BackupRun, listing: Listing, bytesPerSecond: number) {
     this.#run = run
@@ -57,12 +57,12 @@ export class Sources {
   set listing(listing: Listing) {
     this.#listing = listing
     this.#unreachable.clear()
-    this.#hasFailed = false
+    this.#hasSetback = false
   }
 
-  /** True if a read has failed since the listing, which may therefore be out of date. */
-  get hasFailed(): boolean {
-    return this.#hasFailed
+  /** True if a read has failed or has found its replica behind, which suggests that the listing is out of date. */
+  get hasSetback(): boolean {
+    return this.#hasSetback
   }
 
   /** The error of a node that could not be listed or read, if there is one. */
@@ -108,6 +108,7 @@ export class Sources {
       const { byteLength } = outcome.value.data
       this.readBytes += byteLength
       reads.busySinceMs = undefined
+      if (outcome.value.commitIndex < (body.lastIndex ?? 0)) this.#hasSetback = true
       const fromMs = Math.max(reads.notBeforeMs, nowMs - creditMs)
       reads.notBeforeMs = fromMs + byteLength / this.#bytesPerMs
     } else if (outcome.error.code === 'QUORATE_OVERLOADED') {
@@ -117,7 +118,7 @@ export class Sources {
         const detail = `${replica.node} has been overloaded for 1 minute`
         this.#unreachable.set(replica.node, incomplete(detail))
       }
-    } else this.#hasFailed = true
+    } else this.#hasSetback = true
     this.#startDue(reads)
     return outcome
   }

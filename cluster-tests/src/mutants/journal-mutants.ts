@@ -39,7 +39,7 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     name: 'unstored-point-reported',
     harm: 'a round counts as stored although only some of the logs are unchanged',
     patches: [
-      inBackup('continuous/rounds')('changedLogs === 0 &&', 'changedLogs < cut.logs.length &&'),
+      inBackup('continuous/rounds')('#changed.size === 0 &&', '#changed.size < cut.logs.length &&'),
     ],
     says: /reports what is not stored/,
   },

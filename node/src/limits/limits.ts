@@ -247,8 +247,7 @@ export const limitTable = {
     value: 512 * kib,
     unit: 'bytes',
     error: 'none',
-    about:
-      'Size of the log entries in one reply to `backup create`. A reply always has at least one entry.',
+    about: 'Size of the log entries in one reply to `backup create`. A larger entry is sent alone.',
   },
   backupPauseMs: {
     value: 100,

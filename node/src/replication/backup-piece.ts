@@ -26,7 +26,10 @@ const headSchema = s.inline({
 })
 export type PieceHead = ValueOf<typeof headSchema>
 
-/** A reply has no data if the replica does not have what was requested. `start` and `commitIndex` then say why. */
+/**
+ * A reply has no data if the replica does not have what was requested, and `start` and `commitIndex` then say why. The
+ * reply to a read with `recentBytes` is also empty if its first entry is too large or is not in memory.
+ */
 export interface BackupPiece extends PieceHead {
   readonly data: Chunks
 }

@@ -89,8 +89,9 @@ function readEntries(log: ShardLog, wanted: BackupReadRequest, done: Respond<Chu
   const limit = { index: Math.max(index, last), bytes: bytesMax }
   const reply = ({ bytes, count }: EncodedEntries): void =>
     done(pieceOf(log, { endsSegment: count > 0 && index + count - 1 === segmentEnd }, bytes))
-  if (recentBytes !== undefined) {
-    reply(log.readRecent(index, limit))
+  const recent = log.readRecent(index, limit)
+  if (recent.count > 0 || recentBytes !== undefined) {
+    reply(recent)
     return
   }
   log.read({ index }, limit, (error, _previous, entries) => {
