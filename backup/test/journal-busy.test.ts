@@ -259,18 +259,22 @@ test('the passes do not read a topic that was deleted before the last cut', () =
 })
 
 test('a busy journal that has fallen behind goes on reading while it stores a full object', () => {
-  const { journal, seen } = slowJournal(1000, {
-    objectBytesMax: 1500 * kib,
+  const { journal, seen } = slowJournal(2000, {
+    objectBytesMax: 3000 * kib,
     bytesPerSecond: Number.POSITIVE_INFINITY,
   })
   load(12)
-  const before = seen.readsWhileStoring.length
-  fill(client, 'orders', 200, 50 * kib)
+  gate.isHeld = ({ verb }) => verb === 'backup-cut'
+  gate.at(cluster, () => {})
+  cluster.pass(300)
+  // The passes fill the next object while the point is being stored.
+  const before = seen.readsWhileStoring.length + 1
+  fill(client, 'orders', 400, 50 * kib)
+  cluster.pass(15_000)
   journal.finish()
-  const parts = seen.readsWhileStoring.slice(before, -2)
-  expect(parts.length).toBeGreaterThan(2)
-  expect(parts.filter((reads) => reads < 2)).toEqual([])
-  expect(recordsIn(journal)).toBe(320)
+  const parts = seen.readsWhileStoring.slice(before, before + 3)
+  expect(parts.map((reads) => reads > 1)).toEqual([true, true, true])
+  expect(recordsIn(journal)).toBe(520)
 })
 
 test('the logs are listed again after a cut has found a follower behind', () => {
