@@ -50,11 +50,15 @@ const firstAgesEndMs = leadInMs + everySeconds * 1000
 const sampleEveryMs = 10
 const settleMs = 1000
 
-/** What the turns of one run share. `highest` is the cluster's highest rate without a backup, in sends per second. */
+/** What the turns of one run share. */
 interface ContinuousSetup {
   readonly target: TurnTarget
   readonly to: BenchBucket
-  readonly highest: number
+  /**
+   * Measures the cluster's highest rate without a backup, in sends per second. Each turn calls it again, because the speed
+   * of a shared machine can halve within minutes, and half of an earlier rate would then overload the nodes.
+   */
+  highest(): Promise<number>
 }
 
 export function continuousBackup(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
@@ -63,15 +67,16 @@ export function continuousBackup(options: ContinuousBenchOptions): Promise<Bench
     const longTurns: LongTurn[] = []
     for (const divisor of [10, 2]) {
       const own = { ...to, prefix: `long-${divisor}` }
-      longTurns.push(await takeLongTurn(target, own, highest / divisor, longTurnSeconds))
+      longTurns.push(await takeLongTurn(target, own, (await highest()) / divisor, longTurnSeconds))
     }
     const senderPairs: SenderPair[] = []
-    for (const [load, perSecond, turns, pairs] of [
+    for (const [load, share, turns, pairs] of [
       ['As fast as possible', unpaced, 1, 4],
-      ['Half of the highest rate', highest / 2, rounds, pairsPerTurn],
-      ['A tenth of the highest rate', highest / 10, 1, pairsPerTurn],
+      ['Half of the highest rate', 0.5, rounds, pairsPerTurn],
+      ['A tenth of the highest rate', 0.1, 1, pairsPerTurn],
     ] as const) {
-      const takeTurn = (): Promise<IntervalPair[]> => backupPairs(target, to, perSecond, pairs)
+      const takeTurn = async (): Promise<IntervalPair[]> =>
+        backupPairs(target, to, share === unpaced ? unpaced : share * (await highest()), pairs)
       senderPairs.push(...(await pairsOfTurns(load, turns, takeTurn)))
     }
     const tables = [longTurnTable(longTurns, partitions), senderTable(senderPairs)]
@@ -82,14 +87,14 @@ export function continuousBackup(options: ContinuousBenchOptions): Promise<Bench
 export function backupBaseline(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
   const { rounds, pairsPerTurn = 8 } = options
   return withSetup(options, async ({ target, to, highest }) => {
-    const pairs = await pairsOfTurns('Half of the highest rate', rounds, () =>
-      baselinePairs(target, to, highest / 2, pairsPerTurn),
+    const pairs = await pairsOfTurns('Half of the highest rate', rounds, async () =>
+      baselinePairs(target, to, (await highest()) / 2, pairsPerTurn),
     )
     return { tables: [baselineTable(pairs)], raw: { baselinePairs: pairs } }
   })
 }
 
-/** Starts the S3 server and the cluster on their cores, measures the highest rate, and then runs `measure`. */
+/** Starts the S3 server and the cluster on their cores, warms the nodes up, and then runs `measure`. */
 async function withSetup(
   options: ContinuousBenchOptions,
   measure: (setup: ContinuousSetup) => Promise<BenchmarkResult>,
@@ -118,19 +123,20 @@ async function withSetup(
   stack.defer(() => cluster.stop())
   const target = { cluster, client: await cluster.connect(), partitions }
   const to = { store, storeFolder, prefix: 'short', temporaryFolder, cores: backupCores }
-  const { tables, raw } = await whileNodesRun(cluster, async () =>
-    measure({ target, to, highest: await highestRate(target, options.warmUpSeconds) }),
-  )
+  const { tables, raw } = await whileNodesRun(cluster, async () => {
+    // The nodes compile their code on the cores that they also need for the sends, so they warm up slowly.
+    await turn(target, unpaced, () => sleep(options.warmUpSeconds * 3000))
+    return measure({ target, to, highest: () => highestRate(target, options.warmUpSeconds) })
+  })
   const layout = options.sharesCores
     ? 'All processes share the cores.'
     : `The nodes and the producer use ${clusterCores.length} of ${cores.length} cores, and the command and the S3 server use the rest.`
   return { tables: tables.map((table) => ({ ...table, note: `${layout} ${table.note}` })), raw }
 }
 
-async function highestRate(target: TurnTarget, warmUpSeconds: number): Promise<number> {
-  // The nodes compile their code on the cores that they also need for the sends, so they warm up slowly.
-  const leadIn = { leadInMs: warmUpSeconds * 3000 }
-  const { perSecond } = await turn(target, unpaced, () => sleep(warmUpSeconds * 1000), leadIn)
+async function highestRate(target: TurnTarget, seconds: number): Promise<number> {
+  const leadIn = { leadInMs: seconds * 500 }
+  const { perSecond } = await turn(target, unpaced, () => sleep(seconds * 1000), leadIn)
   process.stderr.write(`The highest rate is ${thousands(perSecond)} sends/s.\n`)
   return perSecond
 }
