@@ -129,6 +129,7 @@ test('a busy cluster is read between the cuts without being listed, and a quiet 
   gate.seen.length = 0
   cluster.pass(30_000)
   journal.stop()
+  expect(requests('backup-logs')).toBe(0)
   expect(gate.seen.filter(({ topicId = 0 }) => topicId !== 0)).toEqual([])
 })
 
@@ -154,7 +155,7 @@ function wideJournal(options: object): TestJournal {
   return journal
 }
 
-/** Records the most reads that were in flight at once, and the most bytes that one such group of reads has returned. */
+/** Tracks two maxima: the number of concurrent reads, and the bytes that arrive while any one read is in flight. */
 function watchReads() {
   const most = { reads: 0, bytes: 0 }
   const inFlight = new Set<{ bytesBefore: number }>()
@@ -199,7 +200,7 @@ test('a pass also copies the records that are too large for its first reads', ()
   })
   journal.nextPoint(60_000)
   journal.stop()
-  // The passes have copied everything, so no partition is read up to an index of the cut.
+  // A read after a cut has a `lastIndex`. There must be none, because all records were copied before the cut.
   expect(gate.seen.filter((read) => read.topicId && read.lastIndex !== undefined)).toEqual([])
   expect(wideEnds(journal)).toEqual(Array(60).fill(2))
 })
@@ -267,7 +268,7 @@ test('a busy journal that has fallen behind goes on reading while it stores a fu
   gate.isHeld = ({ verb }) => verb === 'backup-cut'
   gate.at(cluster, () => {})
   cluster.pass(300)
-  // The passes fill the next object while the point is being stored.
+  // While the restore point is being uploaded, the journal reads these records until its next object is full.
   const before = seen.readsWhileStoring.length + 1
   fill(client, 'orders', 400, 50 * kib)
   cluster.pass(15_000)

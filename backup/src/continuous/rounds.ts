@@ -45,9 +45,9 @@ const heartbeatMs = 100
  */
 const passShare = { wanted: 2 ** -5, perChangedLog: 2 ** -12 }
 /**
- * A burst has up to `reads` requests in flight, so that each node can answer its share in one turn of its event loop. Those
- * replies together have at most `share` of a full object, which gives 32 MiB, and at most what the rate limit allows in
- * `rateMs`. They therefore always fit into the 64 MiB that a node queues for a connection.
+ * The limits of a burst, which reads many logs at once so that each node can answer in one iteration of its event loop. Up
+ * to `reads` requests are in flight. Their replies total at most `share` of a full journal object (32 MiB), and at most
+ * what the rate limit allows in `rateMs`. They therefore fit into the 64 MiB that a node queues for a connection.
  */
 const burst = { reads: 128, share: 2 ** -4, rateMs: 1000 }
 /** A pass should be smaller if the rate limit would make it last longer than this. */
@@ -118,7 +118,8 @@ export class Rounds {
    */
   *copyAhead(mustEnd: () => boolean): Task {
     this.#passAtMs = this.#run.monotonicMs()
-    // There is no burst while the object is full, so only a listing can tell how far the logs have grown.
+    // A pass usually learns each log's commit index from the replies to `#burst`. That step is skipped while the open
+    // journal object is full, so the indexes must then come from a new listing.
     if (this.#isListingOld || this.#writer.isFull) yield* this.#listAgain()
     const listed = [...this.#sources.listing.logs].flatMap(([key, log]) => {
       const target = { shard: log.shard, index: committedInFollowers(log) }
@@ -319,7 +320,7 @@ export class Rounds {
     return targets.map(({ shard, index }) => ({ shard, index: committed.get(shard) ?? index }))
   }
 
-  /** Runs copies until all have ended, and meanwhile stores the open object if it is full. */
+  /** Runs the copy tasks concurrently, and waits for all of them. If the open journal object is full, it is uploaded meanwhile. */
   *#runCopies(attempt: CopyAttempt, copies: readonly Task[]): Task {
     const tasks = this.#writer.isFull ? [this.#store(), ...copies] : copies
     yield* all(tasks.map((task) => attempt.run(task)))

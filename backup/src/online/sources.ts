@@ -60,7 +60,10 @@ export class Sources {
     this.#hasSetback = false
   }
 
-  /** True if a read has failed or has found its replica behind, which suggests that the listing is out of date. */
+  /**
+   * True if, since the last listing, a read has failed or a replica had not yet committed the requested entries. The caller
+   * should then list the replicas again, because they may have moved or fallen behind.
+   */
   get hasSetback(): boolean {
     return this.#hasSetback
   }

@@ -50,7 +50,7 @@ const firstAgesEndMs = leadInMs + everySeconds * 1000
 const sampleEveryMs = 10
 const settleMs = 1000
 
-/** What the turns of one run share. */
+/** The cluster and the bucket that all measurements of one benchmark run use. */
 interface ContinuousSetup {
   readonly target: TurnTarget
   readonly to: BenchBucket
@@ -124,7 +124,7 @@ async function withSetup(
   const target = { cluster, client: await cluster.connect(), partitions }
   const to = { store, storeFolder, prefix: 'short', temporaryFolder, cores: backupCores }
   const { tables, raw } = await whileNodesRun(cluster, async () => {
-    // The nodes compile their code on the cores that they also need for the sends, so they warm up slowly.
+    // The warm-up is long, because V8's optimizing compiler competes with the load for the nodes' cores.
     await turn(target, unpaced, () => sleep(options.warmUpSeconds * 3000))
     return measure({ target, to, highest: () => highestRate(target, options.warmUpSeconds) })
   })
