@@ -1,9 +1,13 @@
 // The journal of a busy cluster reads between its cuts and during its uploads, so that it keeps up.
 import { eventClass, simulatedEpochMs } from '@quorate/actors/testing'
-import { decodeBackupPiece, encodeBackupPiece } from '@quorate/node/replication/backup-piece'
+import {
+  decodeBackupPiece,
+  encodeBackupPiece,
+  encodeRecentPieces,
+} from '@quorate/node/replication/backup-piece'
 import { DiskError } from '@quorate/node/storage/disk/disk'
-import { QuorateError } from '@quorate/protocol'
-import type { BackupReadRequest } from '@quorate/protocol/private'
+import { chunksOf, emptyChunks, joinChunks, QuorateError } from '@quorate/protocol'
+import type { BackupReadRequest, BackupRecentRequest } from '@quorate/protocol/private'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { TestClient } from '../../node/test/node/client.ts'
 import { TestCluster } from '../../node/test/node/cluster.ts'
@@ -26,6 +30,13 @@ afterEach(() => expect(cluster.defects).toEqual([]))
 
 const requests = (verb: string): number => gate.seen.filter((each) => each.verb === verb).length
 
+/** Returns every read of a log that the gate has seen, whether it was sent alone or in a burst. */
+const reads = () =>
+  gate.seen.flatMap(({ address, logs, topicId, lastIndex }) => {
+    const rows = logs ?? (topicId === undefined ? [] : [[topicId, 0, 0, lastIndex]])
+    return rows.map((row) => ({ address, topicId: row[0], lastIndex: row[3] ?? undefined }))
+  })
+
 const recordsIn = (journal: TestJournal, atMs?: number): number =>
   verifiedPoint(cluster, journal, atMs).manifest.shards.find(({ topic }) => topic === 'orders')!.end
     .endOffset
@@ -42,9 +53,9 @@ function slowJournal(storeMs: number, options = {}) {
     failure: undefined as DiskError | undefined,
   }
   disk.rename = (from, to, done) => {
-    const [before, { simulation }] = [requests('backup-read'), cluster]
+    const [before, { simulation }] = [reads().length, cluster]
     simulation.at(simulation.nowMs + storeMs, eventClass.timer, () => {
-      seen.readsWhileStoring.push(requests('backup-read') - before)
+      seen.readsWhileStoring.push(reads().length - before)
       const { failure } = seen
       seen.failure = undefined
       if (failure === undefined) rename(from, to, done)
@@ -123,14 +134,14 @@ test('a busy cluster is read between the cuts without being listed, and a quiet 
   gate.seen.length = 0
   load(10)
   expect([requests('backup-cut'), requests('backup-logs')]).toEqual([2, 0])
-  expect(requests('backup-read')).toBeGreaterThan(20)
+  expect(reads().length).toBeGreaterThan(20)
   journal.nextPoint()
   cluster.pass(10_000)
   gate.seen.length = 0
   cluster.pass(30_000)
   journal.stop()
   expect(requests('backup-logs')).toBe(0)
-  expect(gate.seen.filter(({ topicId = 0 }) => topicId !== 0)).toEqual([])
+  expect(reads().filter(({ topicId }) => topicId !== 0)).toEqual([])
 })
 
 function fillWide(sizeBytes: number): void {
@@ -155,43 +166,67 @@ function wideJournal(options: object): TestJournal {
   return journal
 }
 
-/** Tracks two maxima: the number of concurrent reads, and the bytes that arrive while any one read is in flight. */
-function watchReads() {
-  const most = { reads: 0, bytes: 0 }
-  const inFlight = new Set<{ bytesBefore: number }>()
-  let receivedBytes = 0
-  const around: typeof gate.around = (request) => (sent, done) => {
-    if (sent.verb !== 'backup-read') return request(sent, done)
-    const read = { bytesBefore: receivedBytes }
-    most.reads = Math.max(most.reads, inFlight.add(read).size)
-    request(sent, (error, reply) => {
-      receivedBytes += reply?.byteLength ?? 0
-      most.bytes = Math.max(most.bytes, receivedBytes - read.bytesBefore)
-      inFlight.delete(read)
-      done(error, reply)
-    })
-  }
-  return { most, around }
-}
-
 test.each([
   ['a sixteenth of an object', { objectBytesMax: 16 * 256 * kib }],
   ['one second of the rate limit', { objectBytesMax: 16 * 1024 * kib, bytesPerSecond: 256 * kib }],
-])('a pass reads all logs at once, but never asks for more than %s at a time', (_, options) => {
-  const { most, around } = watchReads()
+])('a pass reads all logs with one request, whose reply has at most %s', (_, options) => {
+  let replyBytesMax = 0
+  const around: typeof gate.around = (request) =>
+    gate.around((sent, done) =>
+      request(sent, (error, reply) => {
+        if (sent.verb === 'backup-recent')
+          replyBytesMax = Math.max(replyBytesMax, reply!.byteLength)
+        done(error, reply)
+      }),
+    )
   const journal = wideJournal({ ...options, around })
-  for (const sizeBytes of [kib, 16 * kib]) {
-    Object.assign(most, { reads: 0, bytes: 0 })
-    fillWide(sizeBytes)
-    cluster.pass(8000)
-    expect(most.reads).toBeGreaterThanOrEqual(60)
-    expect(most.bytes).toBeLessThan(256 * kib)
-  }
+  gate.seen.length = 0
+  fillWide(kib)
+  cluster.pass(8000)
+  expect(new Set(gate.seen.map(({ logs }) => logs?.length))).toEqual(new Set([60]))
+  fillWide(16 * kib)
+  cluster.pass(8000)
+  expect(replyBytesMax).toBeGreaterThan(230 * kib)
+  expect(replyBytesMax).toBeLessThan(256 * kib)
   journal.finish()
   expect(wideEnds(journal)).toEqual(Array(60).fill(3))
 })
 
-test('a pass also copies the records that are too large for its first reads', () => {
+test('bursts shrink while their replies are slow, and grow again afterwards', () => {
+  let delayMs = 0
+  const around: typeof gate.around = (request) =>
+    gate.around((sent, done) => {
+      const { simulation } = cluster
+      const atMs = simulation.nowMs + (sent.verb === 'backup-recent' ? delayMs : 0)
+      simulation.at(atMs, eventClass.timer, () => request(sent, done))
+    })
+  const journal = wideJournal({ around })
+  const sizesOfBursts = (count: number): number[] => {
+    gate.seen.length = 0
+    cluster.until('the bursts are sent', () => requests('backup-recent') === count)
+    return gate.seen.flatMap(({ sizeBytes }) => (sizeBytes === undefined ? [] : sizeBytes / kib))
+  }
+  delayMs = 2100
+  expect(sizesOfBursts(2)).toEqual([256, 64])
+  delayMs = 0
+  expect(sizesOfBursts(3)).toEqual([16, 32, 64])
+  journal.finish()
+  expect(wideEnds(journal)).toEqual(Array(60).fill(1))
+})
+
+test('a pass divides its logs evenly among the nodes', () => {
+  cluster = TestCluster.ready('journal-busy-spread', 3)
+  client = cluster.client('n1')
+  const journal = wideJournal({})
+  gate.seen.length = 0
+  cluster.until('a pass has begun', () => requests('backup-recent') > 0)
+  const bursts = gate.seen.filter(({ logs }) => logs !== undefined)
+  expect(new Set(bursts.map(({ address }) => address)).size).toBe(3)
+  for (const { logs } of bursts) expect(Math.abs(logs!.length - 20)).toBeLessThan(3)
+  journal.stop()
+})
+
+test('a pass also copies the records that are too large for its burst', () => {
   const journal = wideJournal({})
   fillWide(16 * kib)
   gate.isHeld = ({ verb }) => verb === 'backup-cut'
@@ -201,23 +236,20 @@ test('a pass also copies the records that are too large for its first reads', ()
   journal.nextPoint(60_000)
   journal.stop()
   // A read after a cut has a `lastIndex`. There must be none, because all records were copied before the cut.
-  expect(gate.seen.filter((read) => read.topicId && read.lastIndex !== undefined)).toEqual([])
+  expect(reads().filter((read) => read.topicId && read.lastIndex !== undefined)).toEqual([])
   expect(wideEnds(journal)).toEqual(Array(60).fill(2))
 })
 
-test('the passes of a cluster at an older feature level send few reads, and no field that it lacks', () => {
+test('the passes of a cluster at an older feature level read each log alone', () => {
   cluster = TestCluster.ready('journal-busy-older', 1, { level: 7, levelMax: 7 })
   client = cluster.client('n1')
-  const { most, around } = watchReads()
-  const both: typeof around = (request) => gate.around(around(request))
-  const journal = wideJournal({ around: both })
+  const journal = wideJournal({})
   gate.seen.length = 0
   fillWide(kib)
   cluster.pass(8000)
   expect([requests('backup-cut'), requests('backup-read') >= 60]).toEqual([0, true])
-  expect(most.reads).toBe(2)
   journal.finish()
-  expect(gate.seen.filter((read) => 'recentBytes' in read)).toEqual([])
+  expect(requests('backup-recent')).toBe(0)
   expect(wideEnds(journal)).toEqual(Array(60).fill(2))
 })
 
@@ -225,13 +257,13 @@ test('the journal lists the logs again after a failed read, and misses nothing',
   let failures = 0
   const around: typeof gate.around = (request) =>
     gate.around((sent, done) => {
-      if (sent.verb !== 'backup-read' || failures === 0) return request(sent, done)
+      if (sent.verb !== 'backup-recent' || failures === 0) return request(sent, done)
       failures -= 1
       request(sent, () => done(new QuorateError('QUORATE_CONNECTION_FAILED', 'closed'), undefined))
     })
   const journal = wideJournal({ around })
   gate.seen.length = 0
-  failures = 60
+  failures = 1
   fillWide(kib)
   cluster.pass(8000)
   expect([failures, requests('backup-cut'), requests('backup-logs')]).toEqual([0, 0, 1])
@@ -255,8 +287,8 @@ test('the passes do not read a topic that was deleted before the last cut', () =
   })
   load(4)
   journal.stop()
-  expect(requests('backup-read')).toBeGreaterThan(3)
-  expect(gate.seen.filter((read) => read.topicId === topicId)).toEqual([])
+  expect(reads().length).toBeGreaterThan(3)
+  expect(reads().filter((read) => read.topicId === topicId)).toEqual([])
 })
 
 test('a busy journal that has fallen behind goes on reading while it stores a full object', () => {
@@ -274,32 +306,45 @@ test('a busy journal that has fallen behind goes on reading while it stores a fu
   cluster.pass(15_000)
   journal.finish()
   const parts = seen.readsWhileStoring.slice(before, before + 3)
-  expect(parts.map((reads) => reads > 1)).toEqual([true, true, true])
+  expect(parts.map((count) => count > 1)).toEqual([true, true, true])
   expect(recordsIn(journal)).toBe(520)
 })
 
-test('the logs are listed again after a cut has found a follower behind', () => {
+test('the passes turn to the other follower after a cut has found theirs behind', () => {
   cluster = TestCluster.ready('journal-busy-follower', 3)
   client = cluster.client('n1')
   client.create('orders', { replicas: 3 })
-  const stuck = { address: undefined as string | undefined, commitIndex: 0 }
-  // This follower acts as if it had stopped replicating, although it still answers the command.
+  let stuckAddress: string | undefined
+  // This follower acts as if it had lost its entries, although it still answers the command.
   const around: typeof gate.around = (request) =>
     gate.around((sent, done) => {
-      const { index = 0, topicId = 0 } = sent.body as Partial<BackupReadRequest>
-      if (sent.address !== stuck.address || topicId === 0) return request(sent, done)
-      stuck.commitIndex ||= index - 1
-      request(sent, (_, reply) => {
-        const { start } = decodeBackupPiece(reply!)!
-        done(undefined, encodeBackupPiece({ start, commitIndex: stuck.commitIndex }))
+      if (stuckAddress === undefined || sent.address !== stuckAddress) return request(sent, done)
+      const { topicId, logs } = sent.body as Partial<BackupReadRequest & BackupRecentRequest>
+      request(sent, (error, reply) => {
+        const piece = { commitIndex: 1, data: emptyChunks }
+        if (logs) done(undefined, encodeRecentPieces(logs.map(() => piece)))
+        else if (topicId)
+          done(
+            undefined,
+            encodeBackupPiece({ start: decodeBackupPiece(reply!)!.start, commitIndex: 1 }),
+          )
+        else if (sent.verb !== 'backup-logs') done(error, reply)
+        else {
+          const text = new TextDecoder().decode(joinChunks(reply!))
+          const behind = text.replaceAll(/"commitIndex":\d+/g, '"commitIndex":1')
+          done(undefined, chunksOf(new TextEncoder().encode(behind)))
+        }
       })
     })
   const { journal } = slowJournal(0, { around })
   load(12)
-  stuck.address = gate.seen.findLast((read) => read.topicId && !read.lastIndex)!.address
-  gate.seen.length = 0
+  stuckAddress = gate.seen.findLast(({ logs }) => logs !== undefined)!.address
   load(10)
-  expect(requests('backup-logs')).toBeGreaterThan(0)
+  gate.seen.length = 0
+  load(5)
+  const bursts = gate.seen.filter(({ logs }) => logs !== undefined)
+  expect(bursts.length).toBeGreaterThan(3)
+  expect(bursts.filter(({ address }) => address === stuckAddress)).toEqual([])
   journal.finish()
-  expect(recordsIn(journal)).toBe(220)
+  expect(recordsIn(journal)).toBe(270)
 })

@@ -1,4 +1,5 @@
 // What the tests of online backups share: filling topics, and looking into a backup.
+import type { BackupRecentRequest } from '@quorate/protocol/private'
 import { expect } from 'vitest'
 import type { TestClient } from '../../node/test/node/client.ts'
 import type { TestCluster } from '../../node/test/node/cluster.ts'
@@ -16,6 +17,8 @@ export interface Seen {
   readonly topicId?: number
   readonly part?: string
   readonly lastIndex?: number
+  readonly sizeBytes?: number
+  readonly logs?: BackupRecentRequest['logs']
 }
 
 /** Writes records of `sizeBytes` to partition 0. */

@@ -134,10 +134,12 @@ export {
   validKafkaGroupName,
 } from './kafka/kafka-names.ts'
 export type { KafkaProducer, KafkaProducerId } from './kafka/kafka-transaction-operations.ts'
-export type {
-  BackupCutReply,
-  BackupLogsReply,
-  BackupReadRequest,
+export {
+  type BackupCutReply,
+  type BackupLogsReply,
+  type BackupReadRequest,
+  type BackupRecentRequest,
+  recentReadLimits,
 } from './operations/backup-operations.ts'
 export {
   callOperation,

@@ -21,6 +21,7 @@ import { committedInFollowers, type Listing, listLogs } from '../online/listing.
 import { type CopyTarget, copiesMax, LogCopy } from '../online/log-copy.ts'
 import { type BackupRun, incomplete } from '../online/run.ts'
 import { Sources } from '../online/sources.ts'
+import { BurstReader, BurstSize, type BurstTarget } from './burst.ts'
 import { type ChainEnd, type JournalWriter, rolledBackAdvice } from './journal-writer.ts'
 
 export interface RoundOptions {
@@ -44,12 +45,6 @@ const heartbeatMs = 100
  * for each of them.
  */
 const passShare = { wanted: 2 ** -5, perChangedLog: 2 ** -12 }
-/**
- * The limits of a burst, which reads many logs at once so that each node can answer in one iteration of its event loop. Up
- * to `reads` requests are in flight. Their replies total at most `share` of a full journal object (32 MiB), and at most
- * what the rate limit allows in `rateMs`. They therefore fit into the 64 MiB that a node queues for a connection.
- */
-const burst = { reads: 128, share: 2 ** -4, rateMs: 1000 }
 /** A pass should be smaller if the rate limit would make it last longer than this. */
 const passMs = 250
 /** The shortest time from the start of one pass to the start of the next. */
@@ -66,6 +61,7 @@ export class Rounds {
   readonly #run: BackupRun
   readonly #writer: JournalWriter
   readonly #sources: Sources
+  readonly #burstSize: BurstSize
   /** The logs of the newest stored point. */
   #stored: readonly PointLog[]
   /** The monotonic time after which the listing is too old to be used. */
@@ -95,6 +91,7 @@ export class Rounds {
     this.#run = run
     this.#writer = writer
     this.#sources = new Sources(run, listing, options.bytesPerSecond)
+    this.#burstSize = new BurstSize(writer.objectBytesMax, options.bytesPerSecond)
     this.#stored = end.logs
     this.#listingEndsMs = run.monotonicMs() + listingMs
   }
@@ -108,6 +105,14 @@ export class Rounds {
     return this.#passEveryMs < Number.POSITIVE_INFINITY
   }
 
+  /**
+   * False if the nodes lack `backup-recent`, or if the open object is full. A burst would end long before the upload of that
+   * object, whereas `#copy` goes on reading meanwhile.
+   */
+  get #canBurst(): boolean {
+    return this.#level >= sizeLevel && !this.#writer.isFull
+  }
+
   get #isListingOld(): boolean {
     return this.#sources.hasSetback || this.#run.monotonicMs() > this.#listingEndsMs
   }
@@ -118,15 +123,14 @@ export class Rounds {
    */
   *copyAhead(mustEnd: () => boolean): Task {
     this.#passAtMs = this.#run.monotonicMs()
-    // A pass usually learns each log's commit index from the replies to `#burst`. That step is skipped while the open
-    // journal object is full, so the indexes must then come from a new listing.
-    if (this.#isListingOld || this.#writer.isFull) yield* this.#listAgain()
+    // A pass learns each log's commit index from its burst. Without a burst, the indexes must come from a new listing.
+    if (this.#isListingOld || !this.#canBurst) yield* this.#listAgain()
     const listed = [...this.#sources.listing.logs].flatMap(([key, log]) => {
       const target = { shard: log.shard, index: committedInFollowers(log) }
       const isBusy = this.#changed.has(key) || this.#endOf(log.shard) < target.index
       return isBusy && key !== metadataKey ? [target] : []
     })
-    yield* this.#copy(yield* this.#burst(listed, mustEnd, 'to the newest entry'), mustEnd)
+    yield* this.#copy(yield* this.#burst(listed, mustEnd), mustEnd)
   }
 
   /**
@@ -229,7 +233,7 @@ export class Rounds {
     const metadata = logs.filter(({ shard }) => shardKey(shard) === metadataKey)
     if (this.#hasPasses) {
       const behind = partitions.filter(({ shard, index }) => this.#endOf(shard) < index)
-      yield* this.#burst(behind, () => false, 'to the target')
+      yield* this.#burst(behind.map((log) => ({ ...log, lastIndex: log.index })))
     }
     for (const targets of [partitions, metadata]) {
       if ((yield* this.#copy(targets)) === undefined) continue
@@ -264,11 +268,7 @@ export class Rounds {
     const writer = this.#writer
     const entriesLeft = (): number =>
       targets.reduce((sum, { shard, index }) => sum + Math.max(0, index - this.#endOf(shard)), 0)
-    const attempt = new CopyAttempt(
-      this.#sources,
-      () => writer.isFull || mustEnd(),
-      this.#progressOf(entriesLeft),
-    )
+    const attempt = this.#attempt(mustEnd, this.#progressOf(entriesLeft))
     while (entriesLeft() > 0 && !mustEnd()) {
       const queue = targets.filter(({ shard, index }) => this.#endOf(shard) < index).values()
       const length = Math.min(targets.length, copiesMax)
@@ -282,42 +282,31 @@ export class Rounds {
   }
 
   /**
-   * Reads each log once, which usually gets all of its new entries from a node's memory. Returns the targets for `#copy`,
-   * which must follow. A log that was read gets its replica's commit index as its target, and the others keep theirs.
-   * Nothing is read while the object is full, because only `#copy` goes on reading for as long as the upload takes.
+   * Reads the logs in one burst if that is possible, which usually gets all of their new entries. Returns the targets for
+   * `#copy`, which must follow. A log that was read gets its replica's commit index as its target.
    */
   *#burst(
-    targets: readonly CopyTarget[],
-    mustEnd: () => boolean,
-    extent: 'to the target' | 'to the newest entry',
+    targets: readonly BurstTarget[],
+    mustEnd = (): boolean => false,
   ): Task<readonly CopyTarget[]> {
-    const writer = this.#writer
-    if (writer.isFull) return targets
-    const attempt = new CopyAttempt(
-      this.#sources,
-      () => writer.isFull || mustEnd(),
-      () => {},
-    )
-    // Older nodes cannot limit a reply, so they get only a few reads at a time.
-    const canLimit = this.#level >= sizeLevel
-    const length = Math.min(targets.length, canLimit ? burst.reads : copiesMax)
-    const ofRate = (this.#options.bytesPerSecond * burst.rateMs) / 1000
-    const recentBytes = Math.floor(Math.min(writer.objectBytesMax * burst.share, ofRate) / length)
-    const committed = new Map<ShardId, number | undefined>()
-    const queue = targets.values()
-    function* readEach(): Task {
-      for (const { shard, index } of queue) {
-        if (attempt.mustPause()) return
-        const limit = {
-          ...(canLimit && { recentBytes }),
-          ...(extent === 'to the target' && { lastIndex: index }),
-        }
-        const copy = new LogCopy(shard, writer.log(shard), attempt, true)
-        committed.set(shard, yield* copy.copyOnce(index, limit))
-      }
-    }
-    yield* this.#runCopies(attempt, Array.from({ length }, readEach))
-    return targets.map(({ shard, index }) => ({ shard, index: committed.get(shard) ?? index }))
+    if (!this.#canBurst) return targets
+    const attempt = this.#attempt(mustEnd)
+    const burst = new BurstReader({
+      sources: this.#sources,
+      sinkOf: (shard) => this.#writer.log(shard),
+      mustPause: () => attempt.mustPause(),
+    })
+    const startMs = this.#run.monotonicMs()
+    yield* this.#runCopies(attempt, burst.tasks(targets, this.#burstSize.bytes))
+    this.#burstSize.took(this.#run.monotonicMs() - startMs)
+    return targets.map((target) => ({
+      ...target,
+      index: burst.commitIndexOf(target) ?? target.index,
+    }))
+  }
+
+  #attempt(mustEnd: () => boolean, progressed = (): void => {}): CopyAttempt {
+    return new CopyAttempt(this.#sources, () => this.#writer.isFull || mustEnd(), progressed)
   }
 
   /** Runs the copy tasks concurrently, and waits for all of them. If the open journal object is full, it is uploaded meanwhile. */

@@ -2,7 +2,7 @@
 // entries. Committed entries are the same on every replica, so each piece may come from another one.
 
 import type { CallResult } from '@quorate/node/api/request'
-import type { BackupPiece } from '@quorate/node/replication/backup-piece'
+import type { BackupPiece, RecentPiece } from '@quorate/node/replication/backup-piece'
 import { decodeEntries } from '@quorate/node/replication/repair-codec'
 import type { Task } from '@quorate/node/scheduling/task'
 import type { LogEntry, ShardId } from '@quorate/node/storage/log/log-entry'
@@ -100,23 +100,6 @@ export class LogCopy<Sink extends LogSink = LogSink> {
     return 'copied'
   }
 
-  /**
-   * Reads once, preferably from a follower that had committed `targetIndex`, and appends the entries of the reply unless
-   * they are damaged. Returns the replica's current commit index, or undefined if the read has failed. It never retries.
-   */
-  *copyOnce(
-    targetIndex: number,
-    limit: Pick<BackupReadRequest, 'lastIndex' | 'recentBytes'>,
-  ): Task<number | undefined> {
-    const replica = this.dependencies.sources.choose(this.shard, targetIndex, new Set())
-    if (replica === undefined) return undefined
-    const index = this.writer.last.index + 1
-    const read = yield* this.read(replica, { part: 'entries', index, ...limit })
-    if ('error' in read) return undefined
-    if (read.value.data.byteLength > 0) this.#append(read.value)
-    return read.value.commitIndex
-  }
-
   /** Returns false if the state at `start` must be read. */
   protected begin(start: LogMark): boolean {
     this.hasStart = this.writer.begin(start)
@@ -164,20 +147,10 @@ export class LogCopy<Sink extends LogSink = LogSink> {
     const index = this.writer.last.index + 1
     const read = yield* this.read(replica, { part: 'entries', index, lastIndex })
     if ('error' in read) return setbackOf(read.error)
-    return read.value.data.byteLength === 0 ? lacking(read.value, index) : this.#append(read.value)
-  }
-
-  #append({ data, endsSegment }: BackupPiece): Setback | undefined {
-    const entries = decodeEntries(data)
-    if (entries === undefined) return { fault: 'its entries cannot be decoded' }
-    try {
-      this.writer.append(entries, endsSegment ? [entries.at(-1)!.index] : [])
-    } catch (error) {
-      if (!(error instanceof QuorateError) || error.code !== 'QUORATE_STORAGE_DAMAGED') throw error
-      return { fault: error.message }
-    }
-    this.dependencies.progressed([])
-    return undefined
+    if (read.value.data.byteLength === 0) return lacking(read.value, index)
+    const setback = appendPiece(this.writer, read.value)
+    if (setback === undefined) this.dependencies.progressed([])
+    return setback
   }
 
   protected read(
@@ -186,6 +159,22 @@ export class LogCopy<Sink extends LogSink = LogSink> {
   ): Task<CallResult<BackupPiece>> {
     return this.dependencies.sources.read(replica, { ...this.shard, ...wanted })
   }
+}
+
+/** Appends the entries of a piece, which must have data. If they are damaged, it appends nothing and returns the reason. */
+export function appendPiece(
+  sink: LogSink,
+  { data, endsSegment }: RecentPiece,
+): Setback | undefined {
+  const entries = decodeEntries(data)
+  if (entries === undefined) return { fault: 'its entries cannot be decoded' }
+  try {
+    sink.append(entries, endsSegment ? [entries.at(-1)!.index] : [])
+  } catch (error) {
+    if (!(error instanceof QuorateError) || error.code !== 'QUORATE_STORAGE_DAMAGED') throw error
+    return { fault: error.message }
+  }
+  return undefined
 }
 
 export function setbackOf(error: QuorateError): Setback {

@@ -39,6 +39,11 @@ export interface Caller {
   /** The size of the largest reply that can reach the caller, if something other than this node limits it. */
   readonly replyBytesMax?: number | undefined
   /**
+   * Returns true if nothing waits to be sent to the caller, so that the memory of all earlier replies can be reused. It is
+   * absent if the door cannot tell.
+   */
+  readonly hasSentAll?: (() => boolean) | undefined
+  /**
    * True once the connection has closed. Requests that have already arrived are still carried out and answered,
    * because a reply may reach the requester over another connection.
    */
@@ -59,6 +64,7 @@ export class ConnectedCaller implements Caller {
   login: Login | undefined
   clientLevel: number | undefined
   replyBytesMax: number | undefined
+  hasSentAll: Caller['hasSentAll']
   readonly door: DoorKind
   readonly connection: number
   readonly peer: string

@@ -75,7 +75,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   and a `kafka-hold` may follow that deadline. The lookup between nodes has `isProlonged`.
  *   Requests between nodes ask for the progress of Kafka transactions, and list the connections of a node.
  *   Kafka groups may use the consumer protocol, which adds three changes and two kinds of row to `$kafka`.
- *   `backup-read` may have `recentBytes`.
+ *   `backup-recent` reads many logs with one request.
  *
  * Topic options name their own levels, in protocol/src/options/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

@@ -3,19 +3,27 @@
 // between two requests, so a backup cannot delay retention.
 
 import { type Chunks, chunksOf, QuorateError } from '@quorate/protocol'
-import type { BackupReadRequest } from '@quorate/protocol/private'
+import type { BackupReadRequest, BackupRecentRequest } from '@quorate/protocol/private'
 import type { LogPoint } from '@quorate/raft'
 import type { Respond } from '../api/request.ts'
 import { limits } from '../limits/limits.ts'
 import { encodeEntries } from '../storage/log/entry-format.ts'
 import { type ShardId, shardKey } from '../storage/log/log-entry.ts'
-import type { EncodedEntries } from '../storage/log/log-view.ts'
+import type { EncodedEntries, MemoryLoan } from '../storage/log/log-view.ts'
 import type { ShardLog, Storage } from '../storage/storage.ts'
-import { encodeBackupPiece, type PieceHead } from './backup-piece.ts'
+import {
+  encodeBackupPiece,
+  encodeRecentPieces,
+  type PieceHead,
+  type RecentPiece,
+} from './backup-piece.ts'
 import type { SnapshotPacer } from './snapshot-pacer.ts'
 
 type SourceStorage = Pick<Storage, 'logOf' | 'readCheckpoint'>
 type SourcePacer = Pick<SnapshotPacer, 'admitsBackup' | 'backupSent'>
+
+/** Each entry counts as at least this size against the limit of `backup-recent`. That bounds the work for tiny entries. */
+const entryBytesMin = 1024
 
 export class BackupSource {
   readonly #storage: SourceStorage
@@ -43,10 +51,28 @@ export class BackupSource {
     const last = part === 'state' ? log.start.index : log.commitIndex
     if (index < first || index > last) done(pieceOf(log, {}))
     else if (part === 'position') readPoint(log, index, done)
-    else if (!this.#pacer.admitsBackup()) {
-      done({ error: new QuorateError('QUORATE_OVERLOADED', 'repairs go before backups') })
-    } else if (part === 'state') this.#readState(log, wanted, this.#counted(done))
+    else if (!this.#pacer.admitsBackup()) done({ error: repairsGoFirst() })
+    else if (part === 'state') this.#readState(log, wanted, this.#counted(done))
     else readEntries(log, wanted, this.#counted(done))
+  }
+
+  /** Returns encoded `RecentPiece`s, without reading from disk. Throws QUORATE_OVERLOADED while repairs go first. */
+  readRecent({ logs, sizeBytes }: BackupRecentRequest, loan: MemoryLoan | undefined): Chunks {
+    if (!this.#pacer.admitsBackup()) throw repairsGoFirst()
+    let leftBytes = sizeBytes
+    const pieces = logs.map(([topicId, partition, index, lastIndex]): RecentPiece | undefined => {
+      const log = this.logOf({ topicId, partition })
+      if (log === undefined) return undefined
+      const { last, segmentEnd } = readableEnd(log, index, lastIndex ?? undefined)
+      const limit = { index: last, bytes: Math.min(leftBytes, limits.backupPieceBytes) }
+      const { bytes, count } = log.readRecent(index, limit, loan)
+      leftBytes -= Math.max(bytes.byteLength, count * entryBytesMin)
+      const endsSegment = count > 0 && index + count - 1 === segmentEnd
+      return { commitIndex: log.commitIndex, endsSegment, data: bytes }
+    })
+    const reply = encodeRecentPieces(pieces)
+    this.#pacer.backupSent(reply.byteLength)
+    return reply
   }
 
   #counted(done: Respond<Chunks>): Respond<Chunks> {
@@ -80,17 +106,28 @@ function readPoint(log: ShardLog, index: number, done: Respond<Chunks>): void {
   }
 }
 
-/** Reads committed entries. A reply never crosses the end of a segment, so that a backup can end a file there. */
-function readEntries(log: ShardLog, wanted: BackupReadRequest, done: Respond<Chunks>): void {
-  const { index, lastIndex = log.commitIndex, recentBytes } = wanted
+/**
+ * Returns the last index that a read from `index` may include. It is committed, and it is not beyond the end of the
+ * segment, so that a backup can end a file there.
+ */
+function readableEnd(
+  log: ShardLog,
+  index: number,
+  lastIndex: number = log.commitIndex,
+): { readonly last: number; readonly segmentEnd: number | undefined } {
   const segmentEnd = log.segmentEndFrom(index)
-  const last = Math.min(lastIndex, log.commitIndex, segmentEnd ?? lastIndex)
-  const bytesMax = Math.min(limits.backupPieceBytes, recentBytes ?? Number.POSITIVE_INFINITY)
-  const limit = { index: Math.max(index, last), bytes: bytesMax }
+  return { last: Math.min(lastIndex, log.commitIndex, segmentEnd ?? lastIndex), segmentEnd }
+}
+
+/** Reads at least one entry. The caller must ensure that the log has the first one, and that it is committed. */
+function readEntries(log: ShardLog, wanted: BackupReadRequest, done: Respond<Chunks>): void {
+  const { index } = wanted
+  const { last, segmentEnd } = readableEnd(log, index, wanted.lastIndex)
+  const limit = { index: Math.max(index, last), bytes: limits.backupPieceBytes }
   const reply = ({ bytes, count }: EncodedEntries): void =>
     done(pieceOf(log, { endsSegment: count > 0 && index + count - 1 === segmentEnd }, bytes))
   const recent = log.readRecent(index, limit)
-  if (recent.count > 0 || recentBytes !== undefined) {
+  if (recent.count > 0) {
     reply(recent)
     return
   }
@@ -118,6 +155,10 @@ function pieceOf(
   const { index, term, chain, endOffset, appendTimeMs } = start
   const head = { start: { index, term, chain, endOffset, appendTimeMs }, commitIndex, ...fields }
   return { value: encodeBackupPiece(head, data) }
+}
+
+function repairsGoFirst(): QuorateError {
+  return new QuorateError('QUORATE_OVERLOADED', 'repairs go before backups')
 }
 
 function unreadable(what: string): QuorateError {

@@ -383,6 +383,9 @@ const table: Record<SubjectVerb, Cases> = {
       index: 1,
     }),
   ],
+  'backup-recent': [
+    asks(['backup cluster'], 'backup-recent', { logs: [[0, 0, 1, null]], sizeBytes: 1024 }),
+  ],
   'backup-cut': [changes(['backup cluster'], 'backup-cut')],
   'backup-done': [changes(['backup cluster'], 'backup-done', { timeMs: 1 })],
   'user-set': [

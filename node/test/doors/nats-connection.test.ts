@@ -508,7 +508,7 @@ describe('requests at the NATS door', () => {
     expect(door.door.requestsInWork).toEqual({ count: 0, bytes: 0 })
   })
 
-  test.each(['fetch', 'backup-read'])(
+  test.each(['fetch', 'backup-read', 'backup-recent'])(
     'for %s get a retriable error if a large reply would overfill the connection',
     (verb) => {
       const payload = chunksOf(new Uint8Array(2 * 1024 ** 2))

@@ -33,6 +33,7 @@ const withoutRoute: { readonly [Each in Verb]?: string } = {
   'node-give-up': needsThePlan,
   'backup-logs': forTheBackupCommand,
   'backup-read': forTheBackupCommand,
+  'backup-recent': forTheBackupCommand,
   'backup-cut': forTheBackupCommand,
   'backup-done': forTheBackupCommand,
   lock: 'The command first checks that it will lock nobody out.',

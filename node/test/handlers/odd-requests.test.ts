@@ -40,7 +40,7 @@ type Unchecked =
   | 'explain'
   | 'lock'
   | 'secret'
-  | `backup-${'read' | 'cut' | 'done'}`
+  | `backup-${'read' | 'recent' | 'cut' | 'done'}`
   | `group-${'forward' | 'park'}`
   | `park-${string}`
 /** The requests whose field names are checked for misspellings. */

@@ -199,6 +199,21 @@ describe('links', () => {
     expect(byteCount(far.chunks)).toBe(block.byteLength)
   })
 
+  test.each(['near', 'far'] as const)(
+    'have no backlog once they are closed, after the %s end is destroyed',
+    async (end) => {
+      const ends = await pair()
+      const { near, far } = ends
+      far.link.pause()
+      near.link.write(chunksOf(...Array.from({ length: 64 }, () => new Uint8Array(1024 * 1024))))
+      await vi.waitUntil(() => near.link.backlogBytes < 64 * 1024 * 1024)
+      expect(near.link.backlogBytes).toBeGreaterThan(0)
+      ends[end].link.destroy()
+      await near.closed
+      expect(near.link.backlogBytes).toBe(0)
+    },
+  )
+
   test('show in their backlog what was taken of a large write, not only its end', async () => {
     const { near, far } = await pair()
     const mebibyte = 1024 * 1024

@@ -48,6 +48,79 @@ describe('the ring', () => {
   })
 })
 
+describe('a loan', () => {
+  const encoded = (pieces: readonly Uint8Array[]): string =>
+    Buffer.concat(pieces).toString('base64')
+  const [sample] = makeRecords(logBeginMark, 0, [10], 1) as [LogEntry]
+  const addSample = (ring: EntryRing) => ({ ...sample, ringPosition: ring.add(sample) })
+  const isView = (ring: EntryRing, [bytes]: Uint8Array[]) =>
+    bytes!.buffer.byteLength === ring.sizeBytes
+
+  test('keeps its bytes unchanged until it ends', () => {
+    const step = fc.record({ valueBytes: fc.nat(3 * kib), reads: fc.nat(3), loanSteps: fc.nat(20) })
+    const seen = { views: 0, moves: 0 }
+    const property = fc.property(fc.array(step, { minLength: 30, maxLength: 60 }), (steps) => {
+      const ring = new EntryRing(16 * kib)
+      const entries = makeRecords(
+        logBeginMark,
+        0,
+        steps.map((each) => each.valueBytes),
+        1,
+      )
+      const copies: (LogEntry & { ringPosition: number })[] = []
+      const loans: { lastStep: number; pieces: Uint8Array[]; expected: string }[] = []
+      let now = 0
+      for (const { reads, loanSteps } of steps) {
+        const ringPosition = ring.add(entries[now]!)
+        const open = loans.filter(({ lastStep }) => lastStep >= now)
+        copies.push({ ...entries[now]!, ringPosition })
+        for (const { pieces, expected } of open) expect(encoded(pieces)).toBe(expected)
+        const wanted = reads === 0 ? [] : copies.slice(-reads)
+        const lastStep = now + loanSteps
+        const pieces = ring.readEncoded(wanted, { hasEnded: () => now > lastStep })
+        loans.push({ lastStep, pieces, expected: encoded(encodeEntries(wanted).pieces) })
+        if (reads > 0 && isView(ring, pieces)) seen.views += 1
+        now += 1
+      }
+      if (!isView(ring, ring.readEncoded([addSample(ring)], { hasEnded: () => true })))
+        seen.moves += 1
+    })
+    fc.assert(property, { seed: 69, numRuns: 40 })
+    expect(seen.views).toBeGreaterThan(100)
+    expect(seen.moves).toBeGreaterThan(10)
+  })
+
+  test('gets views only of the newer half of the ring, and a reader without one gets none', () => {
+    const ring = new EntryRing(4 * kib)
+    const copies = Array.from({ length: 4 }, () => addSample(ring))
+    const loan = { hasEnded: () => false }
+    const lent = copies.map((copy) => isView(ring, ring.readEncoded([copy], loan)))
+    expect(lent).toEqual([false, false, true, true])
+    expect(isView(ring, ring.readEncoded(copies.slice(-1)))).toBe(false)
+  })
+
+  test('is refused for 64 laps after one has lasted too long, and short ones leave the buffer in place', () => {
+    const ring = new EntryRing(4 * kib)
+    const borrow = (hasEnded: boolean) =>
+      ring.readEncoded([addSample(ring)], { hasEnded: () => hasEnded })
+    const buffers = Array.from({ length: 20 }, () => borrow(true)[0]!.buffer)
+    expect(new Set(buffers).size).toBe(1)
+    borrow(false)
+    const lent = Array.from({ length: 4 * 65 }, () => isView(ring, borrow(true)))
+    expect([lent.indexOf(false), lent.lastIndexOf(false)]).toEqual([3, 3 + 4 * 64 - 1])
+  })
+
+  test('is refused while 16 others are open', () => {
+    const ring = new EntryRing(4 * kib)
+    const copy = addSample(ring)
+    let haveEnded = false
+    const borrow = () => isView(ring, ring.readEncoded([copy], { hasEnded: () => haveEnded }))
+    expect(Array.from({ length: 17 }, borrow)).toEqual([...Array(16).fill(true), false])
+    haveEnded = true
+    expect(borrow()).toBe(true)
+  })
+})
+
 describe('a node with many active logs', () => {
   const cacheBytesMax = 256 * kib
   const keys = Array.from({ length: 16 }, (_, number) => `${number + 1}-0`)
@@ -175,6 +248,18 @@ describe('a node with many active logs', () => {
     expect(readAtOnce(node, { index: 1 })).toEqual(contentOf(written.slice(0, 1)))
     node.wait((done) => node.storage.repair(keys[0]!, log.holes()[0]!, [written[1]!], done))
     expect(contentOf(node.crash('power').open().readAll(keys[0]))).toEqual(contentOf(written))
+  })
+
+  test('keeps its newer copies if a loan outlasts a lap of the ring buffer', () => {
+    const node = openNode('lent')
+    const log = node.log(keys[0]) as ShardLogState
+    const written = write(node, 4)
+    const lent = log.readRecent(1, { index: 2, bytes: 64 * kib }, { hasEnded: () => false })
+    expect(lent.bytes.pieces[0]!.buffer.byteLength).toBe(log.owner.ring.sizeBytes)
+    written.push(...write(node, 40))
+    expect(joinChunks(lent.bytes)).toEqual(joinChunks(encodeEntries(written.slice(0, 2))))
+    expect(log.isInRing(log.tail.at(36))).toBe(true)
+    expect(contentOf(node.readAll(keys[0]))).toEqual(contentOf(written))
   })
 
   test('makes no hole of a damaged entry in the WAL that the ring buffer still has', () => {

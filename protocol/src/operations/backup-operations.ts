@@ -4,6 +4,7 @@
 import { next, option, pageRequest } from '../bodies/body-fields.ts'
 import type { Chunks } from '../bytes/chunks.ts'
 import {
+  between,
   closed,
   count,
   flag,
@@ -13,8 +14,10 @@ import {
   object,
   oneOf,
   optional,
+  orNull,
   type Shape,
   text,
+  tuple,
 } from '../schema/schema.ts'
 import { nothing } from './changes.ts'
 import { backupLevel, backupTimeLevel, sizeLevel } from './feature-levels.ts'
@@ -54,13 +57,22 @@ const readFields = {
   offset: optional(count),
   /** For `entries`, the last index that the reply may include. */
   lastIndex: optional(count),
-  /**
-   * For `entries`, restricts the reply to the entries that the node has in memory, and to this many bytes. The reply is
-   * empty if the first entry is larger or is only on disk.
-   */
-  recentBytes: optional(count),
 }
 export interface BackupReadRequest extends Shape<typeof readFields> {}
+
+/** The limits of one `backup-recent` request. A reply of this size fits into `maxLargeFrameBytes` with its head. */
+export const recentReadLimits = { logs: 1000, bytes: 16 * 1024 * 1024 } as const
+
+const recentFields = {
+  /**
+   * One row for each log: the topic id, the partition, the first index, and the last index that the reply may include. If
+   * the last index is null, the reply may include every committed entry.
+   */
+  logs: list(tuple(count, count, count, orNull(count)), recentReadLimits.logs),
+  /** The limit for the entries of all logs together. The logs use it up in the order of their rows. */
+  sizeBytes: between(0, recentReadLimits.bytes),
+}
+export interface BackupRecentRequest extends Shape<typeof recentFields> {}
 
 const cutFields = {
   /** The cluster plan as JSON, without its secrets. The metadata log starts from it. */
@@ -94,7 +106,18 @@ export const backupOperations = {
     reply: encoded<Chunks>('binary BackupPiece'),
     needs: takesBackups,
     changes: nothing,
-    level: ({ recentBytes }) => (recentBytes === undefined ? backupLevel : sizeLevel),
+    level: backupLevel,
+    retry: 'safe',
+    servedBy: 'any',
+    withoutQuorum: true,
+  }),
+  'backup-recent': operation({
+    meaning: 'Reads the entries that this node has in memory from many logs, for a backup.',
+    request: closed(object<BackupRecentRequest>(recentFields, 'BackupRecentRequest')),
+    reply: encoded<Chunks>('binary RecentPieces'),
+    needs: takesBackups,
+    changes: nothing,
+    level: sizeLevel,
     retry: 'safe',
     servedBy: 'any',
     withoutQuorum: true,

@@ -161,7 +161,7 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
     'backup restored points': runs / 2,
     ...atLeastOnce('backup', [
       ...['reports', 'last points', 'partial objects', 'objects that restart a log'],
-      ...['reads ahead of a cut', 'prunings of a bucket', 'prunings of a directory'],
+      ...['reads ahead of a cut', 'bursts', 'prunings of a bucket', 'prunings of a directory'],
       ...['faults of requests', 'kills at an operation', 'pauses', 'outages', 'clock jumps'],
       ...['journals with two writers', 'damaged objects', 'damaged metadata entries'],
       ...['formats from a standby', 'formats behind a standby', 'power cuts of the standby'],

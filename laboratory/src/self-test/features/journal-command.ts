@@ -192,7 +192,9 @@ export class JournalCommand {
     const { requestNode } = this.client.core
     return (request, done) => {
       if (this.#process !== running) return
-      if (request.verb === 'backup-read' && running.isBetweenRounds) count('reads ahead of a cut')
+      if (request.verb === 'backup-recent') count('bursts')
+      const isRead = request.verb === 'backup-read' || request.verb === 'backup-recent'
+      if (isRead && running.isBetweenRounds) count('reads ahead of a cut')
       if (request.verb === 'backup-done') {
         count('reports')
         ledger.reported(running.runId, (request.body as { timeMs: number }).timeMs, 'backup-done')

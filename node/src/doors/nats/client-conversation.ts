@@ -54,7 +54,12 @@ const spaceOrControl = /[\s\p{Cc}]/u
 /** Matches subjects that no subscription can match: those with an empty token, whitespace or a control character. */
 const unheard = /[\s\p{Cc}]|^\.|\.\.|\.$/u
 
-const readSubjects: readonly string[] = [apiSubject('fetch'), apiSubject('backup-read')]
+const backupRecentSubject = apiSubject('backup-recent')
+const readSubjects: readonly string[] = [
+  apiSubject('fetch'),
+  apiSubject('backup-read'),
+  backupRecentSubject,
+]
 
 export class ClientConversation {
   readonly #context: DoorContext
@@ -104,6 +109,8 @@ export class ClientConversation {
     this.#clientId = clientId
     this.#events = events
     this.#caller = new ConnectedCaller('nats', clientId, link.peer)
+    // A fabric may still hold bytes that its link no longer counts.
+    if (link.overFabric === undefined) this.#caller.hasSentAll = () => this.backlogBytes === 0
     this.#rights = new SubjectRights(context.guard, this.#caller, context.monotonicMs)
     this.#requests = new ClientRequests(context, this.#caller, () => this.checkFlow())
     this.largeRequest = new LargeRequest(context)
@@ -322,14 +329,18 @@ export class ClientConversation {
       { subject, reply, headers, payload },
       { hasShortTimeout, isDiscarded },
       (answer) => {
-        if (reply !== undefined)
-          this.#reply(replyMessage(reply, this.#withinBacklog(subject, answer)))
+        if (reply === undefined) return
+        const answered = replyMessage(reply, this.#withinBacklog(subject, answer))
+        // This reply may borrow memory, which is protected only until this connection has sent it.
+        if (subject === backupRecentSubject)
+          this.#context.router.publishTo(this.#clientId, answered)
+        else this.#reply(answered)
       },
     )
   }
 
   /**
-   * Replaces a large reply to `fetch` or `backup-read` with a retriable error if much data is already queued. A client that
+   * Replaces a large reply to a read of records with a retriable error if much data is already queued. A client that
    * reads many partitions could otherwise exceed its backlog, however fast it reads.
    */
   #withinBacklog(subject: string, answer: WireReply): WireReply {

@@ -72,7 +72,7 @@ export function readableChecksReply(reply: ChecksReply, { clientLevel = 0 }: Cal
   return { ...reply, checks }
 }
 
-/** Returns the reply to `backup-read`, or an error if the caller cannot receive a piece of this size. */
+/** Returns the reply to a backup's read, or an error if the caller cannot receive a reply of this size. */
 export function backupPieceReply(payload: Chunks, { clientLevel = 0 }: Caller): WireReply {
   const bytesMax = clientLevel >= kafkaLevel ? maxFrameBytes : maxPayloadBytes
   if (payload.byteLength <= bytesMax || clientLevel >= sizeLevel) return { payload }

@@ -101,6 +101,7 @@ const codecs: { readonly [Each in Verb]?: Codec<Each> } = {
     decodeReply: ({ payload }) => decodeTransactReply(joinChunks(payload)),
   },
   'backup-read': { encodeReply: (piece, { caller }) => backupPieceReply(piece, caller) },
+  'backup-recent': { encodeReply: (pieces, { caller }) => backupPieceReply(pieces, caller) },
   checks: {
     encodeReply: (reply, { caller }) => ({
       payload: encodeChecksReply(readableChecksReply(reply, caller)),

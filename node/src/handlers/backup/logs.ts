@@ -1,5 +1,6 @@
-// `backup-logs` lists the logs that this node stores, and `backup-read` returns pieces of them. Neither is forwarded.
-// The command connects to each node itself, so that a backup does not load the links that carry replication.
+// `backup-logs` lists the logs that this node stores, and `backup-read` and `backup-recent` return pieces of them. These
+// requests are not forwarded. The command connects to each node itself, so that a backup does not load the links that
+// carry replication.
 
 import type { BackupLogsReply } from '@quorate/protocol/private'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
@@ -72,7 +73,18 @@ function handleRead(
   return resultOf((resume) => context.backupSource.read(request.body, resume))
 }
 
+/**
+ * Answers with memory that is borrowed from the entry cache until the connection has sent everything. The reply must be
+ * queued in the same call as the read, or the loan could end too early.
+ */
+function handleRecent(context: Context, request: ApiRequest<'backup-recent'>): undefined {
+  auditCopy(context, request)
+  const hasEnded = request.caller.hasSentAll
+  request.respond(context.backupSource.readRecent(request.body, hasEnded && { hasEnded }))
+}
+
 export const backupLogsModule = handlerModule({
   'backup-logs': handleLogs,
   'backup-read': handleRead,
+  'backup-recent': handleRecent,
 })

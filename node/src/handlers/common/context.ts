@@ -85,7 +85,7 @@ export interface NodeContext {
   readonly decoder: BatchDecoder
   readonly history: NodeHistory
   readonly pause: Pick<NodePause, 'pause' | 'resume'>
-  readonly backupSource: Pick<BackupSource, 'logOf' | 'read'>
+  readonly backupSource: Pick<BackupSource, 'logOf' | 'read' | 'readRecent'>
   readonly changes: Pick<ChangeLog, 'read' | 'whenChanged'>
 }
 

@@ -43,6 +43,12 @@ export interface EncodedEntries {
   readonly count: number
 }
 
+/** Lets a read return views of the entry cache instead of copies. The cache keeps those bytes unchanged until the loan ends. */
+export interface MemoryLoan {
+  /** Returns true once the reader no longer uses the bytes. If that takes long, the cache must replace its buffer. */
+  hasEnded(): boolean
+}
+
 export interface TimedOffset {
   readonly offset: number
   readonly appendTimeMs: number
@@ -131,9 +137,9 @@ export interface ShardLog {
   read(from: ReadFrom, limit: ReadLimit, done: ReadDone): void
   /**
    * Returns entries from memory, in their disk format. Unlike `read`, it returns none if the first entry is only on disk
-   * or exceeds `limit.bytes`.
+   * or exceeds a limit. With a loan, the bytes are valid only until the loan ends.
    */
-  readRecent(index: number, limit: ReadLimit): EncodedEntries
+  readRecent(index: number, limit: ReadLimit, loan?: MemoryLoan): EncodedEntries
   /** Returns the times between which the record with this offset was appended. It reads nothing from disk. */
   storedBetween(offset: number): TimeRange
   /**

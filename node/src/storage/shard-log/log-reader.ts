@@ -15,6 +15,7 @@ import { EntryScanner } from '../log/entry-scanner.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 import type {
   EncodedEntries,
+  MemoryLoan,
   ReadDone,
   ReadFrom,
   ReadLimit,
@@ -75,14 +76,19 @@ export class LogReader {
     else this.#readFrom(log, from, limit, done)
   }
 
-  readRecent(log: ShardLogState, index: number, limit: ReadLimit): EncodedEntries {
+  readRecent(
+    log: ShardLogState,
+    index: number,
+    limit: ReadLimit,
+    loan?: MemoryLoan,
+  ): EncodedEntries {
     const isReadable =
       !log.dropped && index >= log.firstIndex && log.damaged.at(index) === undefined
     const first = isReadable && log.isInMemory(index) ? log.tail.get(index) : undefined
-    if (first === undefined || first.sizeBytes > limit.bytes)
+    if (first === undefined || index > limit.index || first.sizeBytes > limit.bytes)
       return { bytes: emptyChunks, count: 0 }
     const { copies, cached } = selectInMemory(log, index, limit)
-    const fromRing = copies.length === 0 ? [] : [log.owner.ring.readEncoded(copies)]
+    const fromRing = log.owner.ring.readEncoded(copies, loan)
     const bytes = chunksOf(...fromRing, ...encodeEntries(cached).pieces)
     return { bytes, count: copies.length + cached.length }
   }

@@ -11,6 +11,7 @@ import { type LogEntry, type ShardId, type ShardKey, shardKey } from '../log/log
 import type {
   EncodedEntries,
   LogMark,
+  MemoryLoan,
   ReadDone,
   ReadFrom,
   ReadLimit,
@@ -442,8 +443,8 @@ export class ShardLogState implements ShardLog {
     this.owner.reader.read(this, from, limit, done)
   }
 
-  readRecent(index: number, limit: ReadLimit): EncodedEntries {
-    return this.owner.reader.readRecent(this, index, limit)
+  readRecent(index: number, limit: ReadLimit, loan?: MemoryLoan): EncodedEntries {
+    return this.owner.reader.readRecent(this, index, limit, loan)
   }
 
   storedBetween(offset: number): TimeRange {

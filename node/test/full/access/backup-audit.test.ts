@@ -7,6 +7,7 @@ const piece = { topicId: 0, partition: 0, part: 'entries', index: 1 }
 
 test.each([
   ['backup-read', piece],
+  ['backup-recent', { logs: [[0, 0, 1, null]], sizeBytes: 1024 }],
   ['backup-logs', { after: '0' }],
 ] as const)(
   '%s is audited without the first page of the list, once a minute for each connection',
