@@ -1,10 +1,11 @@
 // The backup benchmark. Its part `load` measures what a backup costs producers, `continuous` measures a continuous backup
-// to a bucket, `shared-cores` does so with the command on the nodes' cores, `baseline` replaces the command with its
-// baseline program, and `size` measures the rates and the memory of the commands.
+// to a bucket, `shared-cores` does so with the command on the nodes' cores, `interleaved` measures its effect on the median
+// send more precisely, `baseline` replaces the command with its baseline program, and `size` measures the rates and the
+// memory of the commands.
 import { chosen } from '../chosen.ts'
 import type { BenchmarkResult } from '../report.ts'
 import { backupAtSize } from './at-size.ts'
-import { backupBaseline, continuousBackup } from './continuous.ts'
+import { backupBaseline, continuousBackup, interleavedBackup } from './continuous.ts'
 import { backupUnderLoad } from './under-load.ts'
 
 export interface BackupOptions {
@@ -31,6 +32,7 @@ export async function backup(options: BackupOptions): Promise<BenchmarkResult> {
         tables,
         raw: { sharedCores: raw },
       })),
+    interleaved: () => interleavedBackup(options),
     baseline: () => backupBaseline(options),
     size: () => backupAtSize(bytes, options.dataFolder),
   }

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { areS3ServersInstalled, PlannedCluster, startS3Server } from '@quorate/cluster-tests'
 import { allowedCores, confineTo, cpuSeconds, peaksWithChildren } from '../process-usage.ts'
 import type { BenchmarkResult } from '../report.ts'
-import { thousands } from '../statistics.ts'
+import { median, rounded, thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
 import {
   baselineTable,
@@ -19,6 +19,13 @@ import {
   type SenderPair,
   senderTable,
 } from './continuous-tables.ts'
+import {
+  type InterleavedCase,
+  type InterleavedWindow,
+  interleavedTable,
+  interleavedWindows,
+  ratioOfWindow,
+} from './interleaved.ts'
 import {
   ageAt,
   type BenchBucket,
@@ -39,6 +46,8 @@ export interface ContinuousBenchOptions {
   readonly longTurnSeconds?: number | undefined
   /** The number of pairs in each turn below the highest rate. The default is 8. */
   readonly pairsPerTurn?: number | undefined
+  /** The number of windows in each turn of `interleavedBackup`. The default is 36. */
+  readonly windowsPerTurn?: number | undefined
 }
 
 const partitions = 100
@@ -81,6 +90,31 @@ export function continuousBackup(options: ContinuousBenchOptions): Promise<Bench
     }
     const tables = [longTurnTable(longTurns, partitions), senderTable(senderPairs)]
     return { tables, raw: { longTurns, senderPairs } }
+  })
+}
+
+/** Each round has one turn with short pauses and one with long pauses. The control gets one turn in all. */
+export function interleavedBackup(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
+  const { rounds, windowsPerTurn = 36 } = options
+  const ofRound = [
+    { name: 'Pauses of 0.4 s', pauseMs: 400 },
+    { name: 'Pauses of 2.4 s', pauseMs: 2400 },
+  ]
+  const control = { name: 'Control without a backup', pauseMs: 400, isControl: true }
+  const cases: InterleavedCase[] = [
+    control,
+    ...Array.from({ length: rounds }, () => ofRound).flat(),
+  ]
+  return withSetup(options, async ({ target, to, highest }) => {
+    const windows: InterleavedWindow[] = []
+    for (const each of cases) {
+      const own = await interleavedWindows(target, to, (await highest()) / 2, each, windowsPerTurn)
+      process.stderr.write(
+        `${each.name}: the ratio is ${rounded(median(own.map(ratioOfWindow)))}.\n`,
+      )
+      windows.push(...own)
+    }
+    return { tables: [interleavedTable(windows)], raw: { interleavedWindows: windows } }
   })
 }
 

@@ -23,7 +23,7 @@ export interface IntervalPair {
 const intervalMs = everySeconds * 1000
 const catchUpMsMax = 30_000
 /** A new topic makes the nodes compile some code again, which would count against the first interval of each turn. */
-const leadInMs = 4 * intervalMs
+export const leadInMs: number = 4 * intervalMs
 
 export async function backupPairs(
   target: TurnTarget,

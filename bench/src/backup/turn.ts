@@ -32,6 +32,8 @@ interface TurnOptions {
   prepare?(): Promise<unknown>
   /** The time for which the producer sends before `work` starts. */
   readonly leadInMs?: number
+  /** Receives the latency of each send. */
+  acknowledgedAfter?(microseconds: number): void
   /** Runs after the sends have ended, and before the topic is deleted. */
   finish?(): Promise<unknown>
 }
@@ -54,7 +56,7 @@ export async function whileSending<Result>(
   { cluster, client, partitions }: TurnTarget,
   perSecond: number,
   use: (measure: Measure) => Promise<Result>,
-  { prepare, leadInMs = 0, finish }: TurnOptions,
+  { prepare, leadInMs = 0, acknowledgedAfter, finish }: TurnOptions,
 ): Promise<Result> {
   await client.admin.createTopic(loadTopic.name, { partitions, replicas: 3 })
   const producer = client.producer()
@@ -75,7 +77,9 @@ export async function whileSending<Result>(
       producer.send(loadTopic, value).then(
         () => {
           acknowledged += 1
-          latencies.recordValue(Math.ceil((performance.now() - calledMs) * 1000))
+          const microseconds = Math.ceil((performance.now() - calledMs) * 1000)
+          latencies.recordValue(microseconds)
+          acknowledgedAfter?.(microseconds)
         },
         () => {
           failed += 1

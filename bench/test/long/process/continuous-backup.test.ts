@@ -1,7 +1,12 @@
 import { areS3ServersInstalled } from '@quorate/cluster-tests'
 import { expect, test } from 'vitest'
-import { backupBaseline, continuousBackup } from '../../../src/backup/continuous.ts'
+import {
+  backupBaseline,
+  continuousBackup,
+  interleavedBackup,
+} from '../../../src/backup/continuous.ts'
 import type { LongTurn, SenderPair } from '../../../src/backup/continuous-tables.ts'
+import type { InterleavedWindow } from '../../../src/backup/interleaved.ts'
 
 test.skipIf(!areS3ServersInstalled())(
   'the benchmark of a continuous backup sees its restore points, and no send fails',
@@ -33,4 +38,17 @@ test.skipIf(!areS3ServersInstalled())(
     ])
   },
   180_000,
+)
+
+test.skipIf(!areS3ServersInstalled())(
+  'the backup keeps storing points while it is paused again and again, and sends are measured in the pauses',
+  async () => {
+    const { raw } = await interleavedBackup({ rounds: 1, warmUpSeconds: 1, windowsPerTurn: 5 })
+    const { interleavedWindows: windows } = raw as { interleavedWindows: InterleavedWindow[] }
+    expect(windows.map(({ all }) => all.failed)).toEqual(Array(15).fill(0))
+    expect(Math.min(...windows.map(({ pausedP50Ms }) => pausedP50Ms))).toBeGreaterThan(0)
+    // A turn lasts 24 s, so a younger point was stored during it.
+    for (const last of [windows[9]!, windows[14]!]) expect(last.endAgeMs).toBeLessThan(24_000)
+  },
+  300_000,
 )
