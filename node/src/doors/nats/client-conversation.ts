@@ -109,7 +109,7 @@ export class ClientConversation {
     this.#clientId = clientId
     this.#events = events
     this.#caller = new ConnectedCaller('nats', clientId, link.peer)
-    // A fabric may still hold bytes that its link no longer counts.
+    // Over a fabric, an empty backlog does not mean that a reply was sent, because the NATS connection has its own queue.
     if (link.overFabric === undefined) this.#caller.hasSentAll = () => this.backlogBytes === 0
     this.#rights = new SubjectRights(context.guard, this.#caller, context.monotonicMs)
     this.#requests = new ClientRequests(context, this.#caller, () => this.checkFlow())

@@ -2,7 +2,8 @@
 // each new copy overwrites the oldest ones. Its memory is reused, so the garbage collector has nothing to free.
 //
 // Readers get bytes of their own, which they may keep. Only a reader with a `MemoryLoan` may get views of the buffer.
-// Invariant: lent bytes never change. If a new copy needs their place, the ring moves to a new buffer first.
+// Invariant: the bytes of such a view never change while its loan is open. If a new entry would overwrite them, the ring
+// first copies its contents into a new buffer, and leaves the old buffer to the reader.
 import { allocate, viewOf } from '@quorate/protocol'
 import { invariant } from '../../observe/invariants.ts'
 import {
@@ -90,13 +91,14 @@ export class EntryRing {
    */
   readEncoded(copies: readonly RingCopy[], loan?: MemoryLoan): Uint8Array[] {
     const [buffer, [first]] = [this.#buffer, copies]
-    if (buffer === undefined || first === undefined) return []
-    invariant(this.has(first.ringPosition), 'a copy that is read has not been overwritten')
+    if (first === undefined) return []
+    invariant(buffer !== undefined, 'a ring with copies has a buffer')
     const views: Uint8Array[] = []
     let from = first.ringPosition % this.sizeBytes
     let to = from
     let byteLength = 0
     for (const { sizeBytes, ringPosition } of copies) {
+      invariant(this.has(ringPosition), 'a copy that is read has not been overwritten')
       const offset = ringPosition % this.sizeBytes
       if (offset !== to) {
         views.push(buffer.subarray(from, to))
