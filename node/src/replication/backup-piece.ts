@@ -60,13 +60,15 @@ export function decodeBackupPiece(bytes: Chunks): BackupPiece | undefined {
 
 /** A piece is undefined if the node has no replica of that log. */
 export function encodeRecentPieces(pieces: readonly (RecentPiece | undefined)[]): Chunks {
-  const head: ValueOf<typeof recentHeadSchema> = pieces.map((piece) =>
-    piece ? [piece.commitIndex, piece.endsSegment === true, piece.data.byteLength] : null,
-  )
-  return encodeReply(
-    head,
-    pieces.map((piece) => piece?.data ?? emptyChunks),
-  )
+  return encodeReply(pieces.map(rowOf), pieces.map(dataOf))
+}
+
+function rowOf(piece: RecentPiece | undefined): ValueOf<typeof recentHeadSchema>[number] {
+  return piece ? [piece.commitIndex, piece.endsSegment === true, piece.data.byteLength] : null
+}
+
+function dataOf(piece: RecentPiece | undefined): Chunks {
+  return piece?.data ?? emptyChunks
 }
 
 /** Returns undefined if the bytes are not a valid reply. The data is not verified. */

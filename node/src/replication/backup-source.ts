@@ -60,16 +60,21 @@ export class BackupSource {
   readRecent({ logs, sizeBytes }: BackupRecentRequest, loan: MemoryLoan | undefined): Chunks {
     if (!this.#pacer.admitsBackup()) throw repairsGoFirst()
     let leftBytes = sizeBytes
-    const pieces = logs.map(([topicId, partition, index, lastIndex]): RecentPiece | undefined => {
+    const pieces: (RecentPiece | undefined)[] = []
+    // V8 would compile a callback again after each full collection, which costs more than the loop itself.
+    for (const [topicId, partition, index, lastIndex] of logs) {
       const log = this.logOf({ topicId, partition })
-      if (log === undefined) return undefined
+      if (log === undefined) {
+        pieces.push(undefined)
+        continue
+      }
       const { last, segmentEnd } = readableEnd(log, index, lastIndex ?? undefined)
       const limit = { index: last, bytes: Math.min(leftBytes, limits.backupPieceBytes) }
       const { bytes, count } = log.readRecent(index, limit, loan)
       leftBytes -= Math.max(bytes.byteLength, count * entryBytesMin)
       const endsSegment = count > 0 && index + count - 1 === segmentEnd
-      return { commitIndex: log.commitIndex, endsSegment, data: bytes }
-    })
+      pieces.push({ commitIndex: log.commitIndex, endsSegment, data: bytes })
+    }
     const reply = encodeRecentPieces(pieces)
     this.#pacer.backupSent(reply.byteLength)
     return reply
