@@ -40,12 +40,12 @@ export interface RoundOptions {
 /** Followers learn with the next heartbeat what is committed. After this wait they can spare the leaders the reads. */
 const heartbeatMs = 100
 /**
- * The size of a pass, as a share of a full object. The last pass of a round comes after its cut and delays the point, so
- * it should have only 16 MiB. But a pass costs the nodes CPU time for each log that it reads, and so has at least 128 KiB
- * for each of them.
+ * The size of a pass, as a share of a full object. By default it is 24 MiB, because a few large passes delay fewer sends than
+ * many small ones. Larger passes would delay the point, and would not fit into the 32 MiB of newest entries that a node
+ * sends without copying them. A pass also has at least 128 KiB for each log, because each log costs the nodes CPU time.
  */
-const passShare = { wanted: 2 ** -5, perChangedLog: 2 ** -12 }
-/** A pass should be smaller if the rate limit would make it last longer than this. */
+const passShare = { wanted: 3 * 2 ** -6, perChangedLog: 2 ** -12 }
+/** A pass should be smaller if the nodes' rate limits would make it last longer than this. */
 const passMs = 250
 /** The shortest time from the start of one pass to the start of the next. */
 const passEveryMsMin = 200
@@ -185,7 +185,8 @@ export class Rounds {
     this.#readBytesAtCut = this.#sources.readBytes
     const { objectBytesMax } = this.#writer
     const { wanted, perChangedLog } = passShare
-    const wantedBytes = Math.min(objectBytesMax * wanted, (bytesPerSecond * passMs) / 1000)
+    const allowedBytes = (this.#sources.nodeCount * bytesPerSecond * passMs) / 1000
+    const wantedBytes = Math.min(objectBytesMax * wanted, allowedBytes)
     const leastBytes = objectBytesMax * this.#changed.size * perChangedLog
     const passes = Math.ceil(roundBytes / Math.max(wantedBytes, leastBytes))
     this.#passEveryMs =

@@ -76,6 +76,12 @@ export class Sources {
     return this.#hasSetback
   }
 
+  /** The number of nodes that have a listed replica, but at least 1. Each of them has its own rate limit. */
+  get nodeCount(): number {
+    const replicas = [...this.#listing.logs.values()].flatMap((log) => log.replicas)
+    return Math.max(1, new Set(replicas.map(({ node }) => node)).size)
+  }
+
   /** The error of a node that could not be listed or read, if there is one. */
   get failure(): QuorateError | undefined {
     return [...this.#unreachable.values(), ...this.#listing.failures][0]
