@@ -22,6 +22,7 @@ import {
 import {
   type InterleavedCase,
   type InterleavedWindow,
+  interleavedCases,
   interleavedTable,
   interleavedWindows,
   ratioOfWindow,
@@ -93,25 +94,21 @@ export function continuousBackup(options: ContinuousBenchOptions): Promise<Bench
   })
 }
 
-/** Each round has one turn with short pauses and one with long pauses. The control gets one turn in all. */
+/** Each round has one turn with the remote bucket, and every fourth round has a control. rclone gets one turn in all. */
 export function interleavedBackup(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
   const { rounds, windowsPerTurn = 36 } = options
-  const ofRound = [
-    { name: 'Pauses of 0.4 s', pauseMs: 400 },
-    { name: 'Pauses of 2.4 s', pauseMs: 2400 },
-  ]
-  const control = { name: 'Control without a backup', pauseMs: 400, isControl: true }
-  const cases: InterleavedCase[] = [
-    control,
-    ...Array.from({ length: rounds }, () => ofRound).flat(),
-  ]
+  const ofRound = (round: number): InterleavedCase[] =>
+    round % 4 === 0 ? ['remote', 'control'] : ['remote']
+  const cases = Array.from({ length: rounds }, (_, round) => ofRound(round)).flat()
   return withSetup(options, async ({ target, to, highest }) => {
     const windows: InterleavedWindow[] = []
-    for (const each of cases) {
-      const own = await interleavedWindows(target, to, (await highest()) / 2, each, windowsPerTurn)
-      process.stderr.write(
-        `${each.name}: the ratio is ${rounded(median(own.map(ratioOfWindow)))}.\n`,
-      )
+    for (const [at, kind] of [...cases, 'local' as const].entries()) {
+      // rclone does not know the files of the remote bucket's stand-in, and cannot delete them.
+      const bucket = { ...to, prefix: `turn-${at}` }
+      const perSecond = (await highest()) / 2
+      const own = await interleavedWindows(target, bucket, perSecond, kind, windowsPerTurn)
+      const ratio = rounded(median(own.map(ratioOfWindow)), 3)
+      process.stderr.write(`${interleavedCases[kind]}: the ratio is ${ratio}.\n`)
       windows.push(...own)
     }
     return { tables: [interleavedTable(windows)], raw: { interleavedWindows: windows } }

@@ -1,8 +1,10 @@
 // Measures what a continuous backup costs the median send, with much less noise than sender-pairs.ts. The command and the
-// S3 server are paused for half of the time, in slices so short that the backup keeps up. Each window of about one round
-// therefore contains all of the backup's work. Its median is compared with that of the sends during its pauses.
+// S3 server are paused again and again, so briefly that the backup keeps up. Each window of about one round therefore
+// contains all of the backup's work. Its median is compared with that of the sends during its pauses.
 //
-// An effect that outlasts a pause also slows those sends, so the ratio misses it. Longer pauses miss less, but are noisier.
+// An effect that outlasts a pause also slows those sends, so the ratio misses it. Longer pauses would change what is
+// measured, because the entries would leave the nodes' memory, and the command would then have them read from disk.
+import { randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { signalAll } from '../process-usage.ts'
 import type { ReportTable } from '../report.ts'
@@ -15,51 +17,57 @@ import {
   thousands,
 } from '../statistics.ts'
 import { ageAt, type BenchBucket, journalObjects, RunningBackup } from './running-backup.ts'
-import { leadInMs } from './sender-pairs.ts'
-import { startDiscarding } from './side-programs.ts'
+import { killAndEmpty, leadInMs } from './sender-pairs.ts'
+import { startDiscarding, startRemoteBucket } from './side-programs.ts'
 import { type Measure, type Turn, type TurnTarget, whileSending } from './turn.ts'
 
-export interface InterleavedCase {
-  readonly name: string
-  /** The length of each pause, and of the time between two pauses. */
-  readonly pauseMs: number
-  /** True if the backup stays paused throughout. The true ratio is then 1, so the result shows the method's own error. */
-  readonly isControl?: boolean
-}
+export const interleavedCases = {
+  /** The journal goes to remote-bucket/main.ts. */
+  remote: 'Backup to the stand-in for a remote bucket',
+  local: 'Backup to rclone on the same machine',
+  /** The backup stays paused throughout. The true ratio is then 1, so the result shows the method's own error. */
+  control: 'Control without a backup',
+} as const
+
+export type InterleavedCase = keyof typeof interleavedCases
 
 export interface InterleavedWindow {
   readonly name: string
   readonly all: Turn
   readonly pausedP50Ms: number
-  /** The age of the newest restore point at the end of the window. It is absent for the control. */
+  /** The age of the newest restore point at the end of the window. Only the last window of a turn with a backup has it. */
   readonly endAgeMs?: number
 }
 
-const windowMs = 4800
+const windowMs = 5000
+const pauseMs = 250
 /** Sends that are acknowledged this soon after a pause has begun may still have waited for the backup's work. */
 const recoveryMs = 100
+/** The time between two pauses is random, so that the pauses do not fall into step with the command's timers. */
+const runningMs = { least: 100, most: 600 }
 
 export async function interleavedWindows(
   target: TurnTarget,
   to: BenchBucket,
   perSecond: number,
-  { name, pauseMs, isControl }: InterleavedCase,
+  kind: InterleavedCase,
   count: number,
 ): Promise<InterleavedWindow[]> {
-  const backup = await RunningBackup.start(target.cluster, to)
-  const discarding = await startDiscarding(to)
-  const pids = [backup.pid, to.store.pid, ...discarding.pids]
+  const remote = kind === 'remote' ? await startRemoteBucket(to) : undefined
+  const backup = await RunningBackup.start(target.cluster, to, remote?.environment)
+  const sideProgram = remote ?? (await startDiscarding(to))
+  const pids = [backup.pid, to.store.pid, ...sideProgram.pids]
   const paused = newHistogram()
   let isRecovered = false
   const alternate = async (): Promise<void> => {
-    for (let usedMs = 0; usedMs < windowMs; usedMs += 2 * pauseMs) {
+    for (const endMs = performance.now() + windowMs; performance.now() < endMs; ) {
       signalAll(pids, 'SIGSTOP')
       await sleep(recoveryMs)
       isRecovered = true
       await sleep(pauseMs - recoveryMs)
       isRecovered = false
-      if (!isControl) signalAll(pids, 'SIGCONT')
-      await sleep(pauseMs)
+      if (kind !== 'control') signalAll(pids, 'SIGCONT')
+      await sleep(randomInt(runningMs.least, runningMs.most))
     }
   }
   const takeAll = async (measure: Measure): Promise<InterleavedWindow[]> => {
@@ -68,21 +76,23 @@ export async function interleavedWindows(
       while (windows.length < count) {
         paused.reset()
         const all = await measure(alternate)
-        const age = isControl ? {} : { endAgeMs: ageAt(journalObjects(to), 0, Date.now()) }
+        // Listing the objects delays the producer, so it must not happen between two windows.
+        const hasAge = kind !== 'control' && windows.length === count - 1
+        const age = hasAge ? { endAgeMs: ageAt(journalObjects(to), 0, Date.now()) } : {}
+        const name = interleavedCases[kind]
         windows.push({ name, all, pausedP50Ms: percentiles(paused).p50Ms, ...age })
       }
-      return windows
     } finally {
       signalAll(pids, 'SIGCONT')
     }
+    // A warning would mean that the command has not done its usual work.
+    if (kind !== 'control' && backup.log.includes('warning')) throw new Error(backup.log)
+    return windows
   }
   const acknowledgedAfter = (microseconds: number): void => {
     if (isRecovered) paused.recordValue(microseconds)
   }
-  const finish = async (): Promise<void> => {
-    for (const program of [backup, discarding]) await program.kill()
-    await to.store.removeAll()
-  }
+  const finish = (): Promise<void> => killAndEmpty([backup, sideProgram], to)
   return whileSending(target, perSecond, takeAll, { leadInMs, acknowledgedAfter, finish })
 }
 
@@ -109,7 +119,7 @@ export function interleavedTable(windows: readonly InterleavedWindow[]): ReportT
   })
   return {
     title:
-      'The median send with a continuous backup that is paused for half of the time, at half of the highest rate',
+      'The median send with a continuous backup that is paused again and again, at half of the highest rate',
     columns: [
       'case',
       'windows',
@@ -117,10 +127,10 @@ export function interleavedTable(windows: readonly InterleavedWindow[]): ReportT
       'p50 in the pauses, in ms',
       'p50 of all sends ÷ p50 in the pauses',
       '95% interval',
-      'highest age of the newest point, in s',
+      'highest age of the newest point after a turn, in s',
       'failed sends',
     ],
     rows,
-    note: 'The goal is a ratio of at most 1.05. The pauses raise the age, but if it keeps growing, the backup has fallen behind, and the ratio understates its cost.',
+    note: 'The goal is a ratio of at most 1.05. The pauses raise the age, but if it is far above 7 s, the backup has fallen behind, and the ratio understates its cost.',
   }
 }

@@ -41,11 +41,15 @@ export class RunningBackup {
   }
 
   /** Resolves when the command has stored its first restore point. */
-  static async start(cluster: LocalCluster, to: BenchBucket): Promise<RunningBackup> {
+  static async start(
+    cluster: LocalCluster,
+    to: BenchBucket,
+    environment: Readonly<Record<string, string>> = to.store.environment,
+  ): Promise<RunningBackup> {
     const words = ['backup', 'create', `s3://${to.store.bucket}/${to.prefix}`]
     const flags = ['--every', `${everySeconds}s`, '--server', cluster.servers.join(',')]
     // The command inherits no variables, so it cannot use the AWS settings of whoever runs the benchmark.
-    const env = { ...to.store.environment, TMPDIR: to.temporaryFolder }
+    const env = { ...environment, TMPDIR: to.temporaryFolder }
     const child = spawn(process.execPath, [quorateScript, ...words, ...flags], {
       env,
       detached: true,

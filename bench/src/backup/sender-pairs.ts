@@ -10,7 +10,7 @@ import {
   journalObjects,
   RunningBackup,
 } from './running-backup.ts'
-import { startBaseline, startDiscarding } from './side-programs.ts'
+import { type SideProgram, startBaseline, startDiscarding } from './side-programs.ts'
 import { type Measure, recordBytes, type Turn, type TurnTarget, whileSending } from './turn.ts'
 
 export interface IntervalPair {
@@ -19,6 +19,8 @@ export interface IntervalPair {
   /** The age of the newest restore point at the end of `during`, which shows whether a backup has kept up. */
   readonly endAgeMs?: number
 }
+
+type Killable = Pick<SideProgram, 'kill'>
 
 const intervalMs = everySeconds * 1000
 const catchUpMsMax = 30_000
@@ -61,7 +63,7 @@ function takePairs(
   to: BenchBucket,
   perSecond: number,
   count: number,
-  running: readonly { kill(): Promise<void> }[],
+  running: readonly Killable[],
   takePair: (measure: Measure) => Promise<IntervalPair>,
 ): Promise<IntervalPair[]> {
   const takeAll = async (measure: Measure): Promise<IntervalPair[]> => {
@@ -69,11 +71,13 @@ function takePairs(
     while (pairs.length < count) pairs.push(await takePair(measure))
     return pairs
   }
-  const finish = async (): Promise<void> => {
-    for (const program of running) await program.kill()
-    await to.store.removeAll()
-  }
+  const finish = (): Promise<void> => killAndEmpty(running, to)
   return whileSending(target, perSecond, takeAll, { leadInMs, finish })
+}
+
+export async function killAndEmpty(running: readonly Killable[], to: BenchBucket): Promise<void> {
+  for (const program of running) await program.kill()
+  await to.store.removeAll()
 }
 
 async function measurePair(measure: Measure, pids: readonly number[]): Promise<IntervalPair> {

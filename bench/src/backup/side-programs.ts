@@ -30,6 +30,23 @@ export async function startDiscarding(to: BenchBucket): Promise<SideProgram> {
   return programOf('The program that discards old journal objects', [child])
 }
 
+/** Runs remote-bucket/main.ts in front of the S3 server. `environment` makes a command use it. */
+export async function startRemoteBucket({
+  store,
+  storeFolder,
+  cores,
+}: BenchBucket): Promise<SideProgram & { readonly environment: Record<string, string> }> {
+  const child = await start('remote-bucket', {}, [store.endpoint, join(storeFolder, 'data')])
+  confineTo(cores, child.pid!)
+  const [port] = await once(child.stdout!, 'data')
+  const endpoint = `http://127.0.0.1:${Number(port)}`
+  const urls = { AWS_ENDPOINT_URL: endpoint, AWS_ENDPOINT_URL_S3: endpoint }
+  return {
+    ...programOf('The stand-in for a remote bucket', [child]),
+    environment: { ...store.environment, ...urls },
+  }
+}
+
 /** The process inherits no variables, so it cannot use the AWS settings of whoever runs the benchmark. */
 async function start(
   folder: string,

@@ -43,12 +43,12 @@ test.skipIf(!areS3ServersInstalled())(
 test.skipIf(!areS3ServersInstalled())(
   'the backup keeps storing points while it is paused again and again, and sends are measured in the pauses',
   async () => {
-    const { raw } = await interleavedBackup({ rounds: 1, warmUpSeconds: 1, windowsPerTurn: 5 })
+    const { raw } = await interleavedBackup({ rounds: 1, warmUpSeconds: 1, windowsPerTurn: 12 })
     const { interleavedWindows: windows } = raw as { interleavedWindows: InterleavedWindow[] }
-    expect(windows.map(({ all }) => all.failed)).toEqual(Array(15).fill(0))
+    expect(windows.map(({ all }) => all.failed)).toEqual(Array(36).fill(0))
     expect(Math.min(...windows.map(({ pausedP50Ms }) => pausedP50Ms))).toBeGreaterThan(0)
-    // A turn lasts 24 s, so a younger point was stored during it.
-    for (const last of [windows[9]!, windows[14]!]) expect(last.endAgeMs).toBeLessThan(24_000)
+    // A turn lasts a minute, so a younger point was stored during it, and the command has read one back.
+    for (const last of [windows[11]!, windows[35]!]) expect(last.endAgeMs).toBeLessThan(24_000)
   },
-  300_000,
+  480_000,
 )
