@@ -6,7 +6,7 @@ import { chunksOf, emptyChunks } from '@quorate/protocol'
 import type { BackupRecentRequest } from '@quorate/protocol/private'
 import { expect, test } from 'vitest'
 import { TestCluster, type TestClusterOptions } from '../../node/test/node/cluster.ts'
-import { BurstReader } from '../src/continuous/burst.ts'
+import { BurstReader, BurstSize } from '../src/continuous/burst.ts'
 import type { LogSink } from '../src/online/log-copy.ts'
 import type { Sources } from '../src/online/sources.ts'
 import { fill, kib } from './online-rig.ts'
@@ -87,8 +87,17 @@ test('a burst asks a node for at most 1,000 logs and 16 MiB at a time', () => {
     shard: { topicId: 1, partition },
     index: 0,
   }))
-  for (const task of burst.tasks(targets, 32 * 1024 * kib)) task.next()
+  for (const task of burst.tasks(
+    targets,
+    new BurstSize(512 * 1024 * kib, Number.POSITIVE_INFINITY),
+  ))
+    task.next()
   expect(requests.map(({ logs }) => logs.length)).toEqual([1000, 1000, 500])
   expect(requests[0]!.sizeBytes).toBe(16 * 1024 * kib)
   expect(targets.map((target) => burst.commitIndexOf(target))).toEqual([...targets.keys()])
+})
+
+test('each reply of a burst has at most one second of the rate limit, and all together a sixteenth of an object', () => {
+  const size = new BurstSize(512 * kib, 4 * kib)
+  expect([1, 8, 16].map((nodes) => size.bytesPerNode(nodes) / kib)).toEqual([4, 4, 2])
 })

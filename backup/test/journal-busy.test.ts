@@ -226,6 +226,30 @@ test('a pass divides its logs evenly among the nodes', () => {
   journal.stop()
 })
 
+test.each([
+  [1, 7],
+  [3, 2],
+])('the rate limits of %i nodes add up, so that a round needs %i passes', (nodes, passes) => {
+  cluster = TestCluster.ready('journal-busy-rate', nodes)
+  client = cluster.client('n1')
+  const journal = wideJournal({ objectBytesMax: 16 * 1024 * kib, bytesPerSecond: 1024 * kib })
+  gate.seen.length = 0
+  cluster.until('the next cut is due', () => requests('backup-cut') > 0, 60_000)
+  journal.stop()
+  expect(requests('backup-recent')).toBe(nodes * passes)
+})
+
+test('a round that is too small for passes still reads its many logs with one request', () => {
+  client.create('wide', { partitions: 60 })
+  const journal = startJournal(cluster, { around: gate.around })
+  journal.nextPoint(60_000)
+  gate.seen.length = 0
+  fillWide(kib)
+  journal.finish()
+  expect(gate.seen.filter(({ verb, topicId }) => verb === 'backup-read' && topicId)).toEqual([])
+  expect(wideEnds(journal)).toEqual(Array(60).fill(1))
+})
+
 test('a pass also copies the records that are too large for its burst', () => {
   const journal = wideJournal({})
   fillWide(16 * kib)

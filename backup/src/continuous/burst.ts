@@ -28,8 +28,8 @@ export class BurstReader {
     this.#dependencies = dependencies
   }
 
-  /** Returns one task for each node that must be read. The replies in flight have at most `sizeBytes` of entries together. */
-  tasks(targets: readonly BurstTarget[], sizeBytes: number): Task[] {
+  /** Returns one task for each node that must be read. */
+  tasks(targets: readonly BurstTarget[], size: BurstSize): Task[] {
     const shares = new Map<string, { source: SourceNode; targets: BurstTarget[] }>()
     const plannedOn = (node: string): number => shares.get(node)?.targets.length ?? 0
     const excluded = new Set<string>()
@@ -45,7 +45,7 @@ export class BurstReader {
       share.targets.push(target)
       shares.set(source.node, share)
     }
-    const nodeBytes = Math.min(recentReadLimits.bytes, Math.floor(sizeBytes / shares.size))
+    const nodeBytes = Math.min(recentReadLimits.bytes, size.bytesPerNode(shares.size))
     return [...shares.values()].map((share) =>
       this.#readFrom(share.source, share.targets, nodeBytes),
     )
@@ -83,17 +83,20 @@ const slowMs = 2000
 /** Slow bursts shrink to no less than this share of the largest size. */
 const shareMin = 2 ** -6
 
-/** Chooses the size of the next burst. It is at most one second of the rate limit, and it shrinks after a slow burst. */
+/** Chooses the size of the next burst. Each reply has at most one second of a node's rate limit, and it shrinks after a slow burst. */
 export class BurstSize {
   readonly #bytesMax: number
+  readonly #bytesPerSecond: number
   #share = 1
 
   constructor(objectBytesMax: number, bytesPerSecond: number) {
-    this.#bytesMax = Math.min(objectBytesMax * objectShare, bytesPerSecond)
+    this.#bytesMax = objectBytesMax * objectShare
+    this.#bytesPerSecond = bytesPerSecond
   }
 
-  get bytes(): number {
-    return this.#bytesMax * this.#share
+  /** Returns the limit for each reply of a burst that reads from `nodes` nodes. */
+  bytesPerNode(nodes: number): number {
+    return Math.floor(Math.min(this.#bytesMax / nodes, this.#bytesPerSecond) * this.#share)
   }
 
   took(durationMs: number): void {

@@ -42,9 +42,17 @@ const heartbeatMs = 100
 /**
  * The size of a pass, as a share of a full object. By default it is 24 MiB, because a few large passes delay fewer sends than
  * many small ones. Larger passes would delay the point, and would not fit into the 32 MiB of newest entries that a node
- * sends without copying them. A pass also has at least 128 KiB for each log, because each log costs the nodes CPU time.
+ * sends without copying them.
  */
-const passShare = { wanted: 3 * 2 ** -6, perChangedLog: 2 ** -12 }
+const passShare = {
+  wanted: 3 * 2 ** -6,
+  /** A pass has at least 128 KiB for each changed log, because each log costs the nodes CPU time. */
+  perLogMin: 2 ** -12,
+  /** A burst gets at most 512 KiB of each log, so a pass with fewer logs is smaller. */
+  perLogMax: 2 ** -10,
+  /** However few logs have changed, a pass may have 8 MiB. */
+  fewLogs: 2 ** -6,
+}
 /** A pass should be smaller if the nodes' rate limits would make it last longer than this. */
 const passMs = 250
 /** The shortest time from the start of one pass to the start of the next. */
@@ -184,10 +192,11 @@ export class Rounds {
     const roundBytes = this.#sources.readBytes - this.#readBytesAtCut
     this.#readBytesAtCut = this.#sources.readBytes
     const { objectBytesMax } = this.#writer
-    const { wanted, perChangedLog } = passShare
+    const { wanted, perLogMin, perLogMax, fewLogs } = passShare
     const allowedBytes = (this.#sources.nodeCount * bytesPerSecond * passMs) / 1000
-    const wantedBytes = Math.min(objectBytesMax * wanted, allowedBytes)
-    const leastBytes = objectBytesMax * this.#changed.size * perChangedLog
+    const fittingBytes = objectBytesMax * Math.max(fewLogs, this.#changed.size * perLogMax)
+    const wantedBytes = Math.min(objectBytesMax * wanted, allowedBytes, fittingBytes)
+    const leastBytes = objectBytesMax * this.#changed.size * perLogMin
     const passes = Math.ceil(roundBytes / Math.max(wantedBytes, leastBytes))
     this.#passEveryMs =
       passes > 1 ? Math.max(passEveryMsMin, Math.ceil(everyMs / passes)) : Number.POSITIVE_INFINITY
@@ -232,10 +241,9 @@ export class Rounds {
   *#copyToCut({ logs }: BackupCut): Task {
     const partitions = logs.filter(({ shard }) => shardKey(shard) !== metadataKey)
     const metadata = logs.filter(({ shard }) => shardKey(shard) === metadataKey)
-    if (this.#hasPasses) {
-      const behind = partitions.filter(({ shard, index }) => this.#endOf(shard) < index)
+    const behind = partitions.filter(({ shard, index }) => this.#endOf(shard) < index)
+    if (this.#hasPasses || behind.length > copiesMax)
       yield* this.#burst(behind.map((log) => ({ ...log, lastIndex: log.index })))
-    }
     for (const targets of [partitions, metadata]) {
       if ((yield* this.#copy(targets)) === undefined) continue
       // The replicas may have moved since the listing.
@@ -298,7 +306,7 @@ export class Rounds {
       mustPause: () => attempt.mustPause(),
     })
     const startMs = this.#run.monotonicMs()
-    yield* this.#runCopies(attempt, burst.tasks(targets, this.#burstSize.bytes))
+    yield* this.#runCopies(attempt, burst.tasks(targets, this.#burstSize))
     this.#burstSize.took(this.#run.monotonicMs() - startMs)
     return targets.map((target) => ({
       ...target,
