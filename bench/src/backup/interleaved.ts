@@ -35,6 +35,8 @@ export interface InterleavedWindow {
   readonly name: string
   readonly all: Turn
   readonly pausedP50Ms: number
+  /** The medians of the first and the second half of the sends' time in the pauses. They differ if the recovery is slow. */
+  readonly halvesP50Ms: readonly number[]
   /** The age of the newest restore point at the end of the window. Only the last window of a turn with a backup has it. */
   readonly endAgeMs?: number
 }
@@ -58,14 +60,14 @@ export async function interleavedWindows(
   const sideProgram = remote ?? (await startDiscarding(to))
   const pids = [backup.pid, to.store.pid, ...sideProgram.pids]
   const paused = newHistogram()
-  let isRecovered = false
+  const halves = [newHistogram(), newHistogram()]
+  let half: (typeof halves)[number] | undefined
   const alternate = async (): Promise<void> => {
     for (const endMs = performance.now() + windowMs; performance.now() < endMs; ) {
       signalAll(pids, 'SIGSTOP')
       await sleep(recoveryMs)
-      isRecovered = true
-      await sleep(pauseMs - recoveryMs)
-      isRecovered = false
+      for (half of halves) await sleep((pauseMs - recoveryMs) / 2)
+      half = undefined
       if (kind !== 'control') signalAll(pids, 'SIGCONT')
       await sleep(randomInt(runningMs.least, runningMs.most))
     }
@@ -74,13 +76,14 @@ export async function interleavedWindows(
     const windows: InterleavedWindow[] = []
     try {
       while (windows.length < count) {
-        paused.reset()
+        for (const histogram of [paused, ...halves]) histogram.reset()
         const all = await measure(alternate)
         // Listing the objects delays the producer, so it must not happen between two windows.
         const hasAge = kind !== 'control' && windows.length === count - 1
         const age = hasAge ? { endAgeMs: ageAt(journalObjects(to), 0, Date.now()) } : {}
         const name = interleavedCases[kind]
-        windows.push({ name, all, pausedP50Ms: percentiles(paused).p50Ms, ...age })
+        const halvesP50Ms = halves.map((histogram) => percentiles(histogram).p50Ms)
+        windows.push({ name, all, pausedP50Ms: percentiles(paused).p50Ms, halvesP50Ms, ...age })
       }
     } finally {
       signalAll(pids, 'SIGCONT')
@@ -90,7 +93,9 @@ export async function interleavedWindows(
     return windows
   }
   const acknowledgedAfter = (microseconds: number): void => {
-    if (isRecovered) paused.recordValue(microseconds)
+    if (half === undefined) return
+    paused.recordValue(microseconds)
+    half.recordValue(microseconds)
   }
   const finish = (): Promise<void> => killAndEmpty([backup, sideProgram], to)
   return whileSending(target, perSecond, takeAll, { leadInMs, acknowledgedAfter, finish })
@@ -113,6 +118,7 @@ export function interleavedTable(windows: readonly InterleavedWindow[]): ReportT
       medianInterval(ratios)
         ?.map((bound) => rounded(bound, 3))
         .join(' to ') ?? '–',
+      rounded(median(own.map(({ halvesP50Ms: [first, second] }) => first! / second!)), 3),
       rounded(Math.max(...agesMs) / 1000, 1),
       `${own.reduce((sum, { all }) => sum + all.failed, 0)}`,
     ]
@@ -127,6 +133,7 @@ export function interleavedTable(windows: readonly InterleavedWindow[]): ReportT
       'p50 in the pauses, in ms',
       'p50 of all sends ÷ p50 in the pauses',
       '95% interval',
+      'first half of the pauses ÷ second half',
       'highest age of the newest point after a turn, in s',
       'failed sends',
     ],

@@ -25,6 +25,8 @@ export interface Turn {
 export const recordBytes = 1024
 const value = new Uint8Array(recordBytes).fill(0x78)
 const inFlightMax = 2000
+/** If a send is further behind its schedule than this, the rest of the delay counts as latency. */
+const lateMsMax = 2
 const loadTopic = topic('load', { codec: 'bytes' })
 
 interface TurnOptions {
@@ -72,7 +74,10 @@ export async function whileSending<Result>(
   const sendDue = (): void => {
     const due = ((performance.now() - beganMs + 1) / 1000) * perSecond
     while (sent < due && sent - acknowledged - failed < inFlightMax) {
-      const calledMs = performance.now()
+      // The producer shares its core with the nodes, so a busy node also makes it late. That delay must count.
+      const latestMs = beganMs + (1000 * sent) / perSecond + lateMsMax
+      const nowMs = performance.now()
+      const calledMs = Number.isFinite(perSecond) ? Math.min(nowMs, latestMs) : nowMs
       sent += 1
       producer.send(loadTopic, value).then(
         () => {
