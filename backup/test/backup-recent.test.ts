@@ -27,11 +27,11 @@ function setUp(options: TestClusterOptions = {}) {
   return { ask, piecesOf, indexesOf, from }
 }
 
-test('each log gets the committed entries that its row asks for, up to the size of a piece', () => {
+test('each log gets the committed entries that its row asks for', () => {
   const { piecesOf, indexesOf, from } = setUp()
   const rows = [from(3, 4), from(10), from(10, 99), [99, 0, 1, null]]
   expect(indexesOf(rows)).toEqual([[3, 4], [10, 11], [10, 11], undefined])
-  expect(indexesOf([from(2)])).toEqual([[2, 3, 4, 5, 6]])
+  expect(indexesOf([from(2)])).toEqual([[2, 3, 4, 5, 6, 7, 8, 9, 10, 11]])
   expect(indexesOf([from(0), from(12), from(5, 4)])).toEqual([[], [], []])
   expect(piecesOf([from(12)])).toMatchObject([{ commitIndex: 11 }])
 })

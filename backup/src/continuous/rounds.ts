@@ -48,7 +48,7 @@ const passShare = {
   wanted: 3 * 2 ** -6,
   /** A pass has at least 128 KiB for each changed log, because each log costs the nodes CPU time. */
   perLogMin: 2 ** -12,
-  /** A burst gets at most 512 KiB of each log, so a pass with fewer logs is smaller. */
+  /** A pass should have at most 512 KiB for each log, because a node keeps only about 2 MiB of a very busy log in memory. */
   perLogMax: 2 ** -10,
   /** However few logs have changed, a pass may have 8 MiB. */
   fewLogs: 2 ** -6,

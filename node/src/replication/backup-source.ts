@@ -69,8 +69,7 @@ export class BackupSource {
         continue
       }
       const { last, segmentEnd } = readableEnd(log, index, lastIndex ?? undefined)
-      const limit = { index: last, bytes: Math.min(leftBytes, limits.backupPieceBytes) }
-      const { bytes, count } = log.readRecent(index, limit, loan)
+      const { bytes, count } = log.readRecent(index, { index: last, bytes: leftBytes }, loan)
       leftBytes -= Math.max(bytes.byteLength, count * entryBytesMin)
       const endsSegment = count > 0 && index + count - 1 === segmentEnd
       pieces.push({ commitIndex: log.commitIndex, endsSegment, data: bytes })
