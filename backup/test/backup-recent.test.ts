@@ -82,7 +82,7 @@ test('a burst asks a node for at most 1,000 logs and 16 MiB at a time', () => {
     },
   } as unknown as Sources
   const sinkOf = () => ({ last: logBeginMark }) as LogSink
-  const burst = new BurstReader({ sources, sinkOf, mustPause: () => false })
+  const burst = new BurstReader({ sources, sinkOf, mustPause: () => false, damaged: expect.fail })
   const targets = Array.from({ length: 2500 }, (_, partition) => ({
     shard: { topicId: 1, partition },
     index: 0,

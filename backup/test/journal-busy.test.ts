@@ -295,6 +295,32 @@ test('the journal lists the logs again after a failed read, and misses nothing',
   expect(wideEnds(journal)).toEqual(Array(60).fill(2))
 })
 
+test('damaged entries in a burst cause one warning, and are read again', () => {
+  let damagedReplies = 0
+  const around: typeof gate.around = (request) =>
+    gate.around((sent, done) =>
+      request(sent, (error, reply) => {
+        if (sent.verb !== 'backup-recent' || damagedReplies === 0) return done(error, reply)
+        damagedReplies -= 1
+        const text = Buffer.from(joinChunks(reply!)).toString('latin1')
+        done(undefined, chunksOf(Buffer.from(text.replaceAll('xxxxxxxx', 'xxxxxxxy'), 'latin1')))
+      }),
+    )
+  const journal = wideJournal({ around })
+  gate.isHeld = ({ verb }) => verb === 'backup-recent'
+  gate.at(cluster, () => {
+    fillWide(kib)
+    damagedReplies = 1
+  })
+  journal.finish()
+  expect(journal.warnings).toEqual([
+    expect.stringMatching(
+      /^n1 sent damaged entries of partition 0 of wide, so they are read again: .*CRC/,
+    ),
+  ])
+  expect(wideEnds(journal)).toEqual(Array(60).fill(2))
+})
+
 test('the passes do not read a topic that was deleted before the last cut', () => {
   const { journal } = slowJournal(0)
   client.create('gone')

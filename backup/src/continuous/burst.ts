@@ -18,6 +18,8 @@ export interface BurstDependencies {
   sinkOf(shard: ShardId): LogSink
   /** Called before each request. If it returns true, no further request is sent. */
   mustPause(): boolean
+  /** Called for the first damaged piece of each reply. The burst leaves all damaged pieces out. */
+  damaged(shard: ShardId, node: string, fault: string): void
 }
 
 export class BurstReader {
@@ -57,7 +59,7 @@ export class BurstReader {
   }
 
   *#readFrom(source: SourceNode, targets: readonly BurstTarget[], sizeBytes: number): Task {
-    const { sources, sinkOf, mustPause } = this.#dependencies
+    const { sources, sinkOf, mustPause, damaged } = this.#dependencies
     for (let from = 0; from < targets.length && !mustPause(); from += recentReadLimits.logs) {
       const batch = targets.slice(from, from + recentReadLimits.logs)
       const logs = batch.map(
@@ -66,11 +68,16 @@ export class BurstReader {
       )
       const read = yield* sources.readRecent(source, { logs, sizeBytes })
       if ('error' in read) return
+      let isReported = false
       for (const [at, target] of batch.entries()) {
         const piece = read.value[at]
         if (piece === undefined) continue
-        if (piece.data.byteLength > 0) appendPiece(sinkOf(target.shard), piece)
         this.#commitIndexes.set(target, piece.commitIndex)
+        if (piece.data.byteLength === 0) continue
+        const setback = appendPiece(sinkOf(target.shard), piece)
+        if (setback === undefined || isReported) continue
+        isReported = true
+        damaged(target.shard, source.node, setback.fault)
       }
     }
   }

@@ -304,6 +304,10 @@ export class Rounds {
       sources: this.#sources,
       sinkOf: (shard) => this.#writer.log(shard),
       mustPause: () => attempt.mustPause(),
+      damaged: (shard, node, fault) =>
+        this.#options.warn(
+          `${node} sent damaged entries of ${this.#nameOf(shard)}, so they are read again: ${fault}`,
+        ),
     })
     const startMs = this.#run.monotonicMs()
     yield* this.#runCopies(attempt, burst.tasks(targets, this.#burstSize))

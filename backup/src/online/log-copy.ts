@@ -165,7 +165,7 @@ export class LogCopy<Sink extends LogSink = LogSink> {
 export function appendPiece(
   sink: LogSink,
   { data, endsSegment }: RecentPiece,
-): Setback | undefined {
+): { readonly fault: string } | undefined {
   const entries = decodeEntries(data)
   if (entries === undefined) return { fault: 'its entries cannot be decoded' }
   try {
