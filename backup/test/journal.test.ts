@@ -279,6 +279,8 @@ test('the command fails after five minutes without a point, and when its last po
   expect(journal.outcome).toBeUndefined()
   cluster.pass(10_000)
   expect(journal.finish).toThrow(/no restore point was stored for 5 minutes: .*is full/)
+  const time = new Date(verifiedPoint(cluster, journal).manifest.timeMs).toISOString()
+  expect(journal.finish).toThrow(`; the newest restore point is ${time}`)
 })
 
 test('the journal outlives failed backups, but falls silent once the last one is too old', () => {

@@ -122,8 +122,8 @@ class ContinuousBackup implements RunningJournal {
       return
     }
     this.#run.after(finishMs, () => {
-      const detail = `no last restore point was stored within ${finishMs / 1000} seconds: ${this.#obstacle}`
-      this.#end(this.#outcome ?? { error: incomplete(detail) })
+      const what = `no last restore point was stored within ${finishMs / 1000} seconds`
+      this.#end(this.#outcome ?? { error: this.#noPoint(what) })
     })
     this.#wake?.()
   }
@@ -261,8 +261,14 @@ class ContinuousBackup implements RunningJournal {
     this.#waiting(obstacleOf(error))
     this.#failingSinceMs ??= this.#activeAtMs
     if (this.#run.monotonicMs() - this.#failingSinceMs >= stalledMs)
-      throw incomplete(`no restore point was stored for 5 minutes: ${this.#obstacle}`)
+      throw this.#noPoint('no restore point was stored for 5 minutes')
     yield* sleep(retryMs)
+  }
+
+  /** Returns the error for giving up. It names the newest point, which an operator needs if the cluster is lost. */
+  #noPoint(what: string): QuorateError {
+    const time = new Date(this.#pointMs).toISOString()
+    return incomplete(`${what}: ${this.#obstacle}; the newest restore point is ${time}`)
   }
 
   #waiting(obstacle: string): void {
