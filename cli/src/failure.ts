@@ -101,7 +101,7 @@ const stepsOf: Readonly<Record<string, Steps>> = {
   },
   'quorate backup ls': {
     QUORATE_BACKUP_NOT_FOUND:
-      'give the directory that you gave to quorate backup create; a run that failed or was interrupted adds no backup',
+      'give the directory or bucket URL that you gave to quorate backup create; a run that failed or was interrupted adds no backup',
   },
   'quorate topic rm': {
     ...findTopic,

@@ -86,7 +86,9 @@ describe('ls and verify', () => {
   test('ls does not advise to run ls when it finds no backup', () => {
     const error = new QuorateError('QUORATE_BACKUP_NOT_FOUND', '/backups contains no backup')
     const { text } = describeFailure(error, { command: 'quorate backup ls', verbose: false })
-    expect(text).toContain('next: give the directory that you gave to quorate backup create')
+    expect(text).toContain(
+      'next: give the directory or bucket URL that you gave to quorate backup create',
+    )
   })
 
   test('create does not advise --backup-id, which it does not have', () => {

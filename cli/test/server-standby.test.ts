@@ -142,6 +142,13 @@ test('a standby retries while its source is away, and fails after five minutes w
   expect(readdirSync(join(`${data}.standby`, 'progress'))).toHaveLength(2)
 })
 
+test('a standby that finds no backup points to --backup, and does not claim to have prepared files', async () => {
+  const standby = start(`${backup}-mistyped`)
+  await until(() => count('check --backup') === 2)
+  await standby.stop()
+  expect([count('stopped; nothing was prepared'), count('the prepared files stay')]).toEqual([1, 0])
+})
+
 test('a standby that cannot begin says why at once, and leaves nothing behind', async () => {
   const url = start('ftp://127.0.0.1/backup')
   await until(() => url.outcome !== undefined)

@@ -1,5 +1,5 @@
 // `quorate server format --standby`, which keeps a data directory prepared from a backup until it is stopped.
-import { mkdirSync, rmdirSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, rmdirSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { BackupFolder } from '@quorate/backup/files/layout'
 import { standbyFolderOf } from '@quorate/backup/prepared/standby-folder'
@@ -38,13 +38,14 @@ export async function runStandby(backup: string, data: string, signal: AbortSign
     lock = await createAndLock(data)
     say(`preparing ${data} in ${folder}; stop this command before you format the node`)
     await new Standby(backup, data, lock, signal).run()
-    say(`stopped; the prepared files stay in ${folder}`)
   } catch (error) {
     throw guided(error, data)
   } finally {
     lock?.release()
     if (lock !== undefined) removeIfEmpty(folder)
   }
+  const left = existsSync(folder) ? `the prepared files stay in ${folder}` : 'nothing was prepared'
+  say(`stopped; ${left}`)
 }
 
 async function createAndLock(data: string): Promise<StandbyLock> {
@@ -167,7 +168,10 @@ class Standby {
     // A bucket that has never worked most likely has a wrong name or key, which must not look like a running service.
     if (error.code === 'QUORATE_BUCKET_FAILED' && !this.#hasOpened) throw thrown
     if (!this.#watch.failed(performance.now(), this.#leftBytes)) {
-      say(`warning: ${printable(error.message)}; trying again in ${durationText(retryEveryMs)}`)
+      const isUnknown = error.code === 'QUORATE_BACKUP_NOT_FOUND' && this.#point === undefined
+      const hint = isUnknown ? '; check --backup, unless the first backup is still being taken' : ''
+      const retry = `trying again in ${durationText(retryEveryMs)}`
+      say(`warning: ${printable(error.message)}${hint}; ${retry}`)
       return
     }
     const reached =
