@@ -10,6 +10,7 @@ import { readCatalog } from '../src/files/catalog.ts'
 import type { BackupFolder } from '../src/files/layout.ts'
 import { filesOf } from '../src/files/manifest.ts'
 import { type Backup, backupIds, openBackup } from '../src/files/reader.ts'
+import { choosePoint } from '../src/journal/points.ts'
 import {
   type BackUpOptions,
   damagedFiles,
@@ -283,6 +284,35 @@ describe('two runs at once', () => {
     })
     expect(openBackup(site.folder, first.manifest.id).sha256).toBe(first.sha256)
     expect(openBackup(site.folder).sha256).toBe(second.sha256)
+  })
+
+  test.each([
+    ['lie in the same second', 0],
+    ['are dated in the wrong order', 5000],
+  ])(
+    'the later of two cuts that %s is restored, although the other is published last',
+    (_, aheadMs) => {
+      const site = new Site().daily(1).pass(1)
+      const writer = writerOf(site.folder)
+      const contents = { ...site.source.contents(writer), timeMs: site.bucket.nowMs + aheadMs }
+      const later = site.pass(0).backUp()
+      const earlier = writer.publish(contents)
+      expect(backupIds(site.folder).at(-1)).toBe(earlier.manifest.id)
+      expect(choosePoint(site.folder).base.sha256).toBe(later.sha256)
+    },
+  )
+
+  test('a run that began first but took the latest cut is restored, although its number is lower', () => {
+    const site = new Site().daily(1).pass(1)
+    const writer = writerOf(site.folder)
+    site.backUp()
+    const earlier = site.pass(0.1).backUp()
+    const later = writer.publish({
+      ...site.pass(0.1).source.contents(writer),
+      timeMs: site.bucket.nowMs,
+    })
+    expect(backupIds(site.folder).at(-1)).toBe(earlier.manifest.id)
+    expect(choosePoint(site.folder).base.sha256).toBe(later.sha256)
   })
 
   test.each(['before it publishes', 'while its manifest is on its way'])(

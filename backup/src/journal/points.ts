@@ -4,7 +4,8 @@ import { metadataKey, type ShardKey, shardKey } from '@quorate/node/storage/log/
 import { QuorateError } from '@quorate/protocol'
 import { bucketOf } from '../files/bucket-access.ts'
 import { orDamage } from '../files/catalog.ts'
-import { type BackupFolder, DamagedFileError, timeOfBackupId } from '../files/layout.ts'
+import { type BackupFolder, DamagedFileError, sequenceOf, timeOfBackupId } from '../files/layout.ts'
+import type { BackupManifest } from '../files/manifest.ts'
 import { type Backup, backupIds, chooseBackup, openBackup, readBackup } from '../files/reader.ts'
 import { type ObjectHeader, type PointCut, type PointLog, readHeader, tailBytes } from './header.ts'
 import {
@@ -38,7 +39,7 @@ export interface PointChoice {
   readonly atMs?: number | undefined
 }
 
-/** `baseOf` compares this many suitable backups, newest first. The newest is the best, unless two commands wrote at once. */
+/** The number of suitable backups that are compared, newest first. The newest is the best, unless two commands wrote at once. */
 const candidatesMax = 4
 
 /**
@@ -64,7 +65,8 @@ function lastStoredPoint(
   name: string | undefined,
   atMs: number | undefined,
 ): RestorePoint {
-  const backup = atMs === undefined ? openBackup(from) : lastBackupAt(from, atMs)
+  const backup =
+    atMs === undefined ? readBackup(from, latestBackupId(from)) : lastBackupAt(from, atMs)
   if (name === undefined) {
     if (backup === undefined) throw nothingAt(from, atMs ?? 0)
     return { base: backup }
@@ -136,6 +138,33 @@ export function latestPointName(from: BackupFolder): string | undefined {
     if (!(point instanceof DamagedFileError) && isLaterCut(point.logs, latest.logs)) latest = point
   }
   return latest.name
+}
+
+/**
+ * Returns the id of the backup whose cut is the latest. That is the last id, unless runs have overlapped in a bucket, because a
+ * run gets its number before its cut, and a higher one if its id is taken. A backup that has the same number as the last one, or
+ * is not dated before it, is therefore compared by its logs. Throws QUORATE_BACKUP_NOT_FOUND if there is no backup.
+ */
+export function latestBackupId(from: BackupFolder): string {
+  const ids = backupIds(from)
+  const lastId = ids.pop() ?? chooseBackup(from)
+  const rivals = ids.filter(
+    (id) => sequenceOf(id) === sequenceOf(lastId) || timeOfBackupId(id) >= timeOfBackupId(lastId),
+  )
+  let latest = rivals.length === 0 ? undefined : consistentManifest(from, lastId)
+  if (latest === undefined) return lastId
+  for (const id of rivals.slice(1 - candidatesMax)) {
+    const rival = consistentManifest(from, id)
+    if (rival !== undefined && isLaterCut(rival.shards, latest.shards)) latest = rival
+  }
+  return latest.id
+}
+
+/** Returns undefined if the backup is salvaged, or if its manifest is damaged. */
+function consistentManifest(from: BackupFolder, id: string): BackupManifest | undefined {
+  const backup = orDamage(() => readBackup(from, id))
+  if (backup instanceof DamagedFileError) return undefined
+  return backup.manifest.kind === 'consistent' ? backup.manifest : undefined
 }
 
 /**

@@ -6,7 +6,12 @@ import { timeOfBackupId } from '@quorate/backup/files/layout'
 import { sizeOf } from '@quorate/backup/files/manifest'
 import { type BackupFolder, backupIds, chooseBackup } from '@quorate/backup/files/reader'
 import { isObjectName, lastPointName, timeOfName } from '@quorate/backup/journal/names'
-import { choosePoint, hasExpired, type PointChoice } from '@quorate/backup/journal/points'
+import {
+  choosePoint,
+  hasExpired,
+  latestBackupId,
+  type PointChoice,
+} from '@quorate/backup/journal/points'
 import { reportIn, type SalvageReport } from '@quorate/backup/replay/report'
 import type { BackupProblem } from '@quorate/backup/replay/verify'
 import { counted, roughSizeText } from '@quorate/node/text/units'
@@ -63,7 +68,7 @@ async function runVerify(folder: string, options: VerifyOptions): Promise<void> 
 
 /** Returns the ids of the backups and the names of the points to check. */
 function chosenIds(from: BackupFolder, choice: PointChoice, isAll: boolean): string[] {
-  const latestId = chooseBackup(from)
+  const latestId = latestBackupId(from)
   if (isAll) {
     // The last point before each backup needs all of the journal since the previous backup.
     const ids = backupIds(from)
