@@ -255,7 +255,7 @@ describe('what is refused', () => {
     to.disk.makeFolderSync(folder)
     if (name === 'data' || name === 'tmp') to.disk.makeFolderSync(`${folder}/${name}`)
     else writeNewFileSync(to.disk, `${folder}/${name}`, Uint8Array.of(1))
-    expect(failureOf(() => writerOf(to))).toMatch(`nor a backup directory; it holds "${name}"`)
+    expect(failureOf(() => writerOf(to))).toMatch(`has no backups; it holds "${name}"`)
     expect(to.disk.listSync(folder)).toEqual([name])
   })
 

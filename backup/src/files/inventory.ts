@@ -133,7 +133,7 @@ function checkEmpty(
   if ([catalogName, dataName, manifestsName].every((name) => names.includes(name)))
     throw catalogError
   const some = names.slice(0, 3).map((name) => JSON.stringify(name))
-  const detail = `${from.folder} is neither empty nor a backup directory; it holds ${some.join(', ')}`
+  const detail = `${from.folder} is not empty and has no backups; it holds ${some.join(', ')}`
   throw new QuorateError('QUORATE_BACKUP_FOREIGN', detail)
 }
 

@@ -46,7 +46,7 @@ export async function checkUnknown(
   const replies = await (fabric === undefined
     ? askAll(networkOfNode())
     : askOverFabric(fabric, plan, askAll))
-  const ifRun = `if ${node} has run before, do not start it, and ${outOfDateRunbook}`
+  const ifRun = `if ${node} has run before with this cluster plan, do not start it, and ${outOfDateRunbook}`
   if (!Array.isArray(replies))
     return `warning: could not check whether ${node} has run before, because the connection to NATS failed\ncause: ${printable(replies.failure)}\n${ifRun}\n`
   const answers = replies.map(({ answer }) => answer)

@@ -264,7 +264,7 @@ const rows = {
   QUORATE_BACKUP_NOT_FOUND: [170, 'final', 'none', 'the backup was not found'],
   QUORATE_BACKUP_DAMAGED: [171, 'final', 'none', 'the backup is damaged'],
   QUORATE_BACKUP_IN_USE: [172, 'final', 'none', 'another process writes to this backup directory'],
-  QUORATE_BACKUP_FOREIGN: [173, 'final', 'none', 'the directory cannot be used for this backup'],
+  QUORATE_BACKUP_FOREIGN: [173, 'final', 'none', 'the backup location cannot be used'],
   QUORATE_BACKUP_DISK_FULL: [174, 'final', 'none', 'the disk of the backup directory is full'],
   QUORATE_BACKUP_INCOMPLETE: [175, 'final', 'none', 'the backup could not be completed'],
   QUORATE_BUCKET_FAILED: [176, 'final', 'none', 'the bucket cannot be used'],
