@@ -1,6 +1,6 @@
 # The image of a node and of the `quorate` command. It holds the package that `npm run pack` builds, in /quorate.
 # The base is Debian and not Alpine, because the CRC library is built for glibc.
-FROM node:24-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 WORKDIR /source
 COPY . .
 RUN npm ci --include-workspace-root --workspace quorate --workspace console --ignore-scripts --no-audit --no-fund \
@@ -15,7 +15,7 @@ RUN tar -xzf /source/.pack/tarballs/quorate-[0-9]*.tgz --strip-components 1 \
   && npm install --omit=dev --ignore-scripts --no-audit --no-fund \
   && rm package-lock.json
 
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 ENV NODE_ENV=production
 COPY --from=build /quorate /quorate
 COPY deploy /quorate/deploy

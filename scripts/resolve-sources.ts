@@ -29,8 +29,7 @@ registerHooks({
     if (usesBundle && specifier === `${clone}cli/src/main.ts`)
       return { url: bundle, format: 'module', shortCircuit: true }
     const { parentURL, conditions } = context
-    // The first releases of Node.js 24 pass the conditions of a `require` as a set instead of an array.
-    if (parentURL?.startsWith(clone) !== true || ![...conditions].includes('import'))
+    if (parentURL?.startsWith(clone) !== true || !conditions.includes('import'))
       return nextResolve(specifier, context)
     const parent = parentURL.slice(clone.length)
     if (specifier.startsWith('.')) {

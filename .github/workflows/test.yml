@@ -20,7 +20,7 @@ jobs:
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v5
-      # Node 20 is the oldest version that can run `npm ci`, which installs the Node 24 that the tests use.
+      # Node 20 is the oldest version that can run `npm ci`, which installs the Node 26 that the tests use.
       - uses: actions/setup-node@v5
         with:
           node-version: 20
@@ -38,7 +38,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
           cache: npm
       - uses: actions/setup-go@v6
         with:
@@ -46,6 +46,13 @@ jobs:
           cache-dependency-path: |
             .ci/install
             cluster-tests/stock-clients/go/go.sum
+      - uses: actions/setup-python@v6
+        with:
+          python-version: '3.15'
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - run: .ci/install nats
       - run: .ci/install pglite
       - run: .ci/install runtimes
@@ -55,12 +62,6 @@ jobs:
       - run: .ci/install helm
       - run: npm ci
       - run: .ci/install kafka
-      # The last version in the list becomes `python3`.
-      - uses: actions/setup-python@v6
-        with:
-          python-version: |
-            3.15
-            3.11
       - run: .ci/install ruff
       - run: .ci/install python
       - uses: mamba-org/setup-micromamba@v2

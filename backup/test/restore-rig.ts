@@ -84,7 +84,7 @@ export function recordsOf(
   const { topicId, partitions } = any.call('route', topic)
   const client = cluster.client(partitions[partition].leader)
   const found = []
-  for (let { offset } = client.call('offsets', topic, { partition, at: 'earliest' }); ; ) {
+  for (let { offset } = client.call('offsets', topic, { partition, at: 'earliest' }); ;) {
     const reply = client.fetch(topicId, partition, offset)
     expect(reply.error).toBeUndefined()
     const records = splitBatches(reply.batches).flatMap(({ bytes }) => decodeBatch(bytes))

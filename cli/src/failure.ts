@@ -285,7 +285,7 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
     'choose another port (0 picks a free one), or stop the process that listens there',
   QUORATE_INSECURE_BIND:
     'give the node a certificate with quorate cert issue or --tls-cert, or add --insecure on a network you trust',
-  QUORATE_NODE_VERSION: 'install Node.js 24, or run npm install --save-dev node@24',
+  QUORATE_NODE_VERSION: 'install Node.js 26, or run npm install --save-dev node@26',
   QUORATE_TOO_MANY_FILES: 'raise the limit that `ulimit -n` shows, and start it again',
 
   QUORATE_UNKNOWN_NODE: status,

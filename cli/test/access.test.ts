@@ -396,7 +396,7 @@ describe('a new credential', () => {
     const { input, output, wanted } = typed('hunter2hunter2\rhunter2hunter2\r')
     expect((await wanted).password).toBe('hunter2hunter2')
     expect(input.setRawMode.mock.calls).toEqual([[true], [false]])
-    expect(String(output.read())).toBe('password: \nthe same password again: \n')
+    expect((await output.end().toArray()).join('')).toBe('password: \nthe same password again: \n')
     await expect(typed('hunter2hunter2\rhunter2hunter3\r').wanted).rejects.toThrow('differ')
     await expect(typed('hunter\u0003').wanted).rejects.toThrow('nothing was changed')
   })

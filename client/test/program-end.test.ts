@@ -46,7 +46,7 @@ async function nodeAddress(): Promise<string> {
       },
       () => {},
     )
-    socket.on('data', (chunk) => node.received(chunk))
+    socket.on('data', (chunk: Buffer) => node.received(chunk))
   })
   onTestFinished(() => void server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')

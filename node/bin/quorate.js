@@ -5,12 +5,12 @@ import { existsSync } from 'node:fs'
 import module from 'node:module'
 import { fileURLToPath } from 'node:url'
 
-if (Number(process.versions.node.split('.')[0]) < 24) {
+if (Number(process.versions.node.split('.')[0]) < 26) {
   console.error(
-    `QUORATE_NODE_VERSION: this version of Node.js is too old: quorate needs 24 or newer, ` +
+    `QUORATE_NODE_VERSION: this version of Node.js is too old: quorate needs 26 or newer, ` +
       `this is ${process.version} at ${process.execPath}\n` +
-      'next: install Node.js 24, or give it to this project alone with ' +
-      "'npm install --save-dev node@24' and run 'npx quorate' again",
+      'next: install Node.js 26, or give it to this project alone with ' +
+      "'npm install --save-dev node@26' and run 'npx quorate' again",
   )
   process.exit(1)
 }

@@ -38,6 +38,9 @@ import { type DataLock, lockDataFolder } from './storage/folder/lock.io.ts'
 import { planNode } from './storage/folder/plan.ts'
 import { formatAddress, parseAddress } from './text/address.ts'
 
+/** A small buffer that stays in use keeps its whole pool in memory, and Node.js makes pools of 64 KiB by default. */
+const bufferPoolBytes = 8 * 1024
+
 /** Returns the real clock, timers and event loop. */
 function hostOfNode(): Host {
   return {
@@ -70,6 +73,7 @@ export async function runServer(
   flushCompileCache()
   const memory = { meter: new ProcessMemoryMeter(), shares: memoryShares(memoryLimits()) }
   setV8Flags(memory.meter, memory.shares.processBytes)
+  Buffer.poolSize = bufferPoolBytes
   useFastCrc()
   const lock = await lockDataFolder(given.data)
   let connections: FabricConnections | undefined

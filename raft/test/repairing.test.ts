@@ -196,7 +196,7 @@ describe('a leader with a hole', () => {
   /** Ticks and news from both peers for so long. */
   function live(solo: Solo, forMs: number): ReturnType<Solo['input']> {
     const effects = []
-    for (const endMs = solo.nowMs + forMs; solo.nowMs < endMs; ) {
+    for (const endMs = solo.nowMs + forMs; solo.nowMs < endMs;) {
       if (solo.raft.role !== 'leader') break
       solo.ack(2, 3)
       solo.ack(3, 3)

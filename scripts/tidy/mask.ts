@@ -55,7 +55,7 @@ function pieces(text: readonly string[]): Piece[] {
   const templates: number[] = []
   let depth = 0
   let before = ''
-  for (let i = 0; i < text.length; ) {
+  for (let i = 0; i < text.length;) {
     const end = endOfPiece(text, i, before)
     const resumed = text[i] === '}' && templates.at(-1) === depth
     if (text[i] === '`' || resumed) {

@@ -151,7 +151,7 @@ export class OpenObject {
     const end = Math.max(position, Math.min(position + into.byteLength, this.sizeBytes))
     this.#sequentialBytes = position === this.#readEnd ? this.#sequentialBytes + end - position : 0
     this.#readEnd = end
-    for (let at = position; at < end; ) {
+    for (let at = position; at < end;) {
       const bytes = this.#bytesFrom(at, end).subarray(0, end - at)
       into.set(bytes, at - position)
       at += bytes.byteLength

@@ -71,8 +71,7 @@ export interface StoreFailure {
 }
 
 export type StoreOutcome<Kind extends StoreRequest['kind'] = StoreRequest['kind']> =
-  | { readonly value: StoreReplies[Kind] }
-  | { readonly failure: StoreFailure }
+  { readonly value: StoreReplies[Kind] } | { readonly failure: StoreFailure }
 
 export interface ObjectStore {
   monotonicMs(): number

@@ -30,7 +30,6 @@ export interface S3Order {
 }
 
 export type S3Report =
-  | { readonly id: number; readonly outcome: StoreOutcome }
-  | { readonly crash: string }
+  { readonly id: number; readonly outcome: StoreOutcome } | { readonly crash: string }
 
 export const heartbeatMs = 1000

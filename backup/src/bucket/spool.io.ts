@@ -26,7 +26,7 @@ export class LocalSpoolFile implements SpoolFile {
   write(bytes: Uint8Array, position: number): void {
     if (position !== this.sizeBytes)
       throw new Error('a file for an upload must be written in order')
-    for (let done = 0; done < bytes.byteLength; )
+    for (let done = 0; done < bytes.byteLength;)
       done += spooling(() =>
         writeSync(this.fd, bytes, done, bytes.byteLength - done, position + done),
       )

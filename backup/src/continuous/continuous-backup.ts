@@ -150,7 +150,7 @@ class ContinuousBackup implements RunningJournal {
     const { writer, rounds, schedule } = yield* this.#open()
     this.#activeAtMs = this.#run.monotonicMs()
     if (bucketOf(options.disk) === undefined) this.#watchDisk()
-    for (let dueMs = this.#run.monotonicMs(); this.#outcome === undefined; ) {
+    for (let dueMs = this.#run.monotonicMs(); this.#outcome === undefined;) {
       try {
         if (this.#failingSinceMs !== undefined) yield* writer.finishUploads()
         yield* this.#waitForCut(rounds, dueMs)

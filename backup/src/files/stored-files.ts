@@ -86,7 +86,7 @@ export class StoredFiles {
   path(from: LogMark, to: LogMark): EntryFile[] | undefined {
     const reached = this.#reach(from)
     const files: EntryFile[] = []
-    for (let at = to; !isSameMark(at, from); ) {
+    for (let at = to; !isSameMark(at, from);) {
       const step = reached.get(keyOf(at))
       if (step === undefined) return undefined
       files.push(step.file)

@@ -145,7 +145,7 @@ class Unpacking {
     const objects: NeededObject[] = []
     let headerAt = 0
     let hour: string | undefined
-    for (let name = this.#point.name; open.size > 0; ) {
+    for (let name = this.#point.name; open.size > 0;) {
       if (hour !== hourOf(name)) this.#announceHeaders(name)
       hour = hourOf(name)
       const { bytes, header } = this.#ofObject(name, (path) => this.#readHeader(name, path))

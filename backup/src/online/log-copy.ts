@@ -123,7 +123,7 @@ export class LogCopy<Sink extends LogSink = LogSink> {
   *#readState(replica: ListedReplica, index: number): Task<Setback | undefined> {
     const { writer } = this
     let totalBytes: number | undefined
-    for (let offset = 0; totalBytes === undefined || offset < totalBytes; ) {
+    for (let offset = 0; totalBytes === undefined || offset < totalBytes;) {
       const read = yield* this.read(replica, { part: 'state', index, offset })
       if ('error' in read) {
         if (read.error.code === 'QUORATE_OVERLOADED') continue

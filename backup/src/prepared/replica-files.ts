@@ -198,7 +198,7 @@ export class ReplicaFiles {
   }
 
   #write(segment: OpenSegment, bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.byteLength; ) {
+    for (let at = 0; at < bytes.byteLength;) {
       const piece = bytes.subarray(at, at + bufferBytes - this.#bufferedBytes)
       this.#buffer.set(piece, this.#bufferedBytes)
       this.#bufferedBytes += piece.byteLength

@@ -42,7 +42,7 @@ function scenario(title: string, body: (scene: RestoredScene) => Promise<void>, 
 function browse({ cluster }: RestoredScene, request: object): string {
   const client = cluster.client('n1')
   let letters = ''
-  for (let page: { next?: string; ended?: boolean } = {}; !page.ended; ) {
+  for (let page: { next?: string; ended?: boolean } = {}; !page.ended;) {
     const reply = client.call('read', 'jobs', { ...request, limit: 1, after: page.next })
     if (reply.records === undefined) return JSON.stringify(reply)
     for (const { value } of reply.records) letters += JSON.parse(value)

@@ -63,7 +63,7 @@ export async function interleavedWindows(
   const halves = [newHistogram(), newHistogram()]
   let half: (typeof halves)[number] | undefined
   const alternate = async (): Promise<void> => {
-    for (const endMs = performance.now() + windowMs; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + windowMs; performance.now() < endMs;) {
       signalAll(pids, 'SIGSTOP')
       await sleep(recoveryMs)
       for (half of halves) await sleep((pauseMs - recoveryMs) / 2)

@@ -92,7 +92,7 @@ export async function takeTurns(
   const entrants = compared.map((system) => newEntrant(system, options))
   const repeatUntilWarm = async (entrant: Entrant): Promise<void> => {
     const startedMs = performance.now()
-    for (let lowest = Number.POSITIVE_INFINITY; ; ) {
+    for (let lowest = Number.POSITIVE_INFINITY; ;) {
       const figures = await withTopic(entrant, (topic, pids) => work(topic, pids, true))
       const name = 'cpuPerRecord' in figures ? 'cpuPerRecord' : 'cpuPerTransaction'
       const cpu = figures[name] ?? 0

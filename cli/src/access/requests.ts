@@ -29,7 +29,7 @@ export async function listUsers({
   admin,
 }: Client): Promise<{ readonly locked: boolean; readonly users: readonly UserDescription[] }> {
   const users: UserDescription[] = []
-  for (let body = {}; ; ) {
+  for (let body = {}; ;) {
     const { locked, next, ...page } = await callOperation(admin, { verb: 'user-list', body })
     users.push(...page.users)
     if (next === undefined) return { locked, users }

@@ -340,7 +340,7 @@ async function runStart(flags: Readonly<Record<string, unknown>>): Promise<void>
   } catch (error) {
     // An open IPC channel would keep the process alive after it has reported the error.
     process.removeAllListeners('disconnect')
-    if (process.connected) process.disconnect()
+    if (process.connected) process.disconnect?.()
     // The only login that a starting node makes is the one to the NATS server of its fabric.
     const isRefused = error instanceof QuorateError && error.code === 'QUORATE_PERMISSION'
     if (isRefused) throw new GuidedError(error, { next: natsLoginAdvice })

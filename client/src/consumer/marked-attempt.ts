@@ -109,7 +109,7 @@ export class MarkedAttempt<Value> {
     const { refused } = this.#marking.core
     const lease = this.#lease
     try {
-      for (let error = thrown; this.#unchecked !== undefined && lease.state === 'started'; ) {
+      for (let error = thrown; this.#unchecked !== undefined && lease.state === 'started';) {
         if (!(error instanceof QuorateError && isDeploymentFault(error))) throw error
         const refusal = error
         await abortable<void>(this.#message.signal, (resolve) => {

@@ -43,7 +43,7 @@ async function tcpRig(serve: Serve): Promise<Rig> {
       for (const piece of pieces(bytes)) socket.write(piece)
     }, serve)
     mini = created
-    socket.on('data', (chunk) => created.received(chunk))
+    socket.on('data', (chunk: Buffer) => created.received(chunk))
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const { port } = server.address() as { port: number }

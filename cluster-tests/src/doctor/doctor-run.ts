@@ -87,7 +87,7 @@ export async function runCases(cases: readonly Case[]): Promise<CaseResult[]> {
 
 async function watch(client: Client, forMs: number): Promise<Map<string, CaseResult['verdicts']>> {
   const found = new Map<string, CaseResult['verdicts']>()
-  for (const startMs = performance.now(); performance.now() - startMs < forMs; ) {
+  for (const startMs = performance.now(); performance.now() - startMs < forMs;) {
     await sleep(1000)
     for (const { group = '', verdict } of await client.admin.diagnose()) {
       if (verdict === 'healthy' || found.get(group)?.[verdict] !== undefined) continue

@@ -21,7 +21,7 @@ async function handle({ value: { ms, does }, attempt, step }: Message<PatientTas
   step('charge the card')
   if (does === 'hang') await new Promise(() => {})
   if (does !== 'compute') return sleep(ms)
-  for (const endMs = Date.now() + ms; Date.now() < endMs; );
+  for (const endMs = Date.now() + ms; Date.now() < endMs;);
 }
 
 const { servers, options }: PatientOrder = JSON.parse(process.argv[2]!)

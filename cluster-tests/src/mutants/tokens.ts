@@ -1,7 +1,7 @@
 // Splits TypeScript source text, or a piece of it, into the tokens that patches are compared by. Two texts that differ
 // only in layout, comments, trailing commas and shorthand properties have the same tokens.
-import { SyntaxKind } from 'typescript/unstable/ast'
-import { createScanner } from 'typescript/unstable/ast/scanner'
+import { SyntaxKind } from 'typescript/ast'
+import { createScanner } from 'typescript/ast/scanner'
 
 export interface Token {
   readonly text: string

@@ -197,7 +197,7 @@ function nameKindOf(kind: number): NameChange['kind'] {
 
 /** Yields the journal's records. A truncated last record is skipped: its change never began. */
 function* headersOf(bytes: Buffer): Generator<Header> {
-  for (let at = 0; at + headerBytes <= bytes.byteLength; ) {
+  for (let at = 0; at + headerBytes <= bytes.byteLength;) {
     if (bytes.readUInt32LE(at) !== magic) throw new Error(`no record at ${at}`)
     const number = (offset: number) => Number(bytes.readBigUInt64LE(at + offset))
     const [nameLength, toNameLength, oldLength] = [84, 88, 92].map((offset) =>

@@ -59,7 +59,7 @@ export class RawConnection {
       },
       { maxPayloadBytes, maxControlLineBytes },
     )
-    socket.on('data', (chunk) => parser.push(chunk))
+    socket.on('data', (chunk: Buffer) => parser.push(chunk))
     socket.on('error', ignore)
     this.closed = new Promise((resolve) => {
       socket.once('close', () => {

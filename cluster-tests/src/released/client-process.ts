@@ -22,8 +22,7 @@ export interface ClientCall {
 
 /** The answer with id 0 says that the client is connected. */
 export type ClientAnswer =
-  | { readonly id: number; readonly value: unknown }
-  | { readonly id: number; readonly error: string }
+  { readonly id: number; readonly value: unknown } | { readonly id: number; readonly error: string }
 
 const [folder = '', wayIn = '', ...servers] = process.argv.slice(2)
 const { isFabric, ...login } = JSON.parse(wayIn) as WayIn

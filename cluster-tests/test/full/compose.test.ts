@@ -270,10 +270,10 @@ describe('format service', () => {
 })
 
 describe('Dockerfile', () => {
-  test('builds on Debian with Node 24, which the native CRC needs', () => {
+  test('builds on Debian with Node 26, which the native CRC needs', () => {
     const images = [...dockerfile.matchAll(/^FROM (\S+)/gm)].map((match) => match[1])
     expect(images.length).toBeGreaterThan(0)
-    for (const image of images) expect(image).toMatch(/^node:24-[a-z]+-slim$/)
+    for (const image of images) expect(image).toMatch(/^node:26-[a-z]+-slim$/)
     expect(dockerfile).not.toContain('--omit=optional')
   })
 

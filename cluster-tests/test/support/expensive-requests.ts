@@ -240,7 +240,7 @@ function deadLetters(count: number): Load {
     if ((await newestOffset(doors)) === before) return [...answers, 'not stored']
     const receive = (): Promise<{ messages: { lease: string }[] }> =>
       replyTo(doors, `${group}/topics/heavy/receive`, { waitMs: 1000 })
-    for (let left = count; left > 0; ) {
+    for (let left = count; left > 0;) {
       const { messages } = await receive()
       for (const { lease } of messages)
         answers.push(await ask(`POST leases/${lease}/fail`, { terminal: true }))

@@ -1,5 +1,5 @@
 // Sends to a locked node over a fabric, with TLS inside the stream, and returns what came of each attempt. The test of
-// runtimes strips its types and runs it under other programs, whose streams and TLS are not those of Node 24.
+// runtimes strips its types and runs it under other programs, whose streams and TLS are not those of Node 26.
 import { connect as connectNats } from '@nats-io/transport-node'
 import { type ConnectOptions, connect, topic } from '@quorate/client'
 

@@ -10,7 +10,7 @@ import { isKafkaInstalled } from '../../src/kafka/apache-kafka.ts'
 import { powerCutProblem } from '../../src/power-cut/library.ts'
 import { canLimitMemory } from '../../src/process/memory-cgroup.ts'
 import { isPostgresInstalled } from '../../src/process/postgres-server.ts'
-import { newestPythonCommand, pythonCommand } from '../../src/process/python.ts'
+import { pythonCommand } from '../../src/process/python.ts'
 import { areS3ServersInstalled } from '../../src/process/s3-server.ts'
 import { releasedProblem } from '../../src/released/released-program.ts'
 import { isNatsServerInstalled } from '../../src/stock-clients/nats-server.ts'
@@ -108,11 +108,11 @@ const prerequisites = {
   kafka: {
     isMet: () => pathOf('java') !== undefined && isKafkaInstalled(),
     advice:
-      'Apache Kafka is not installed. Install Java 17, Maven and Go, then run .ci/install kafka.',
+      'Apache Kafka is not installed. Install Java 25, Maven and Go, then run .ci/install kafka.',
   },
   flink: {
     isMet: () => existsSync(flinkLibraries),
-    advice: 'Flink is not installed. Install Java 17 and Maven, then run .ci/install applications.',
+    advice: 'Flink is not installed. Install Java 25 and Maven, then run .ci/install applications.',
   },
   javac: {
     isMet: () => pathOf('javac') !== undefined,
@@ -149,7 +149,7 @@ const prerequisites = {
   },
   'oldest-node': {
     isMet: () => existsSync(oldestServerNode),
-    advice: 'Node 24.0 is not installed. Run .ci/install runtimes.',
+    advice: 'Node 26.0 is not installed. Run .ci/install runtimes.',
   },
   runtimes: {
     isMet: () => Object.values(runtimeCommands).every((command) => existsSync(command)),
@@ -160,9 +160,9 @@ const prerequisites = {
     advice: `curl is not installed. ${apt('curl')}`,
   },
   python: {
-    isMet: () => existsSync(pythonCommand) && existsSync(newestPythonCommand),
+    isMet: () => existsSync(pythonCommand),
     advice:
-      "The Python client's tools are not installed. Install Python 3.11 and 3.15, or micromamba, then run .ci/install python.",
+      "The Python client's tools are not installed. Install Python 3.15 or micromamba, then run .ci/install python.",
   },
   schemathesis: {
     isMet: () => existsSync(schemathesisPython),

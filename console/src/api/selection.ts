@@ -90,7 +90,7 @@ export async function countDeadLetters(
 ): Promise<Counted> {
   const { next: start } = await call(route, { ...filter, dryRun: true }, signal)
   const take = async (done: Tally, dryRun: boolean): Promise<void> => {
-    for (let after = start; after !== undefined; ) {
+    for (let after = start; after !== undefined;) {
       const page = await call(route, { ...filter, dryRun, after }, dryRun ? signal : undefined)
       done.count += page.count
       after = page.next

@@ -1,18 +1,18 @@
 // `quorate/testing` runs the broker's code in users' tests, also on Node 20. That code is compiled against the library
-// of Node 24, so the compiler does not notice a function that Node 20 lacks.
+// of Node 26, so the compiler does not notice a function that Node 20 lacks.
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 
 const sources = join(import.meta.dirname, '../../..')
 /** The folders and files that only a real node or the command line runs. */
-const onNode24 =
+const onBrokerNode =
   /^(node\/src\/doors\/http|laboratory\/src\/self-test\/(processes|runs))\/|^backup\/src\/bucket\/s3-/
 const newerFunctions = /\b(Map|Object)\.groupBy\b|\bPromise\.withResolvers\b/
 
 test('the code that a test cluster runs uses no function of ES2024 that Node 20 lacks', () => {
   const files = globSync('{node,backup,laboratory}/src/**/*.ts', { cwd: sources }).filter(
-    (file) => !onNode24.test(file),
+    (file) => !onBrokerNode.test(file),
   )
   expect(files).toContain('laboratory/src/testing/test-cluster.ts')
   const using = files.filter((file) =>

@@ -30,8 +30,7 @@ export interface PeerMethod<Body, Reply, Context> {
  * node was unreachable or did not answer.
  */
 export type PeerOutcome<Reply> =
-  | { readonly value: Reply }
-  | { readonly error: QuorateError; readonly isReply: boolean }
+  { readonly value: Reply } | { readonly error: QuorateError; readonly isReply: boolean }
 
 /** An API operation that one node sends to another. */
 export type PeerInvocation<Each extends Verb> = Invocation<RequestOf<Each>> & {

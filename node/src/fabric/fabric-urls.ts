@@ -3,8 +3,7 @@
 import { QuorateError } from '@quorate/protocol'
 
 export type NatsLogin =
-  | { readonly user: string; readonly pass: string }
-  | { readonly token: string }
+  { readonly user: string; readonly pass: string } | { readonly token: string }
 
 export interface FabricServers {
   /** The URLs without their logins, such as `tls://nats.example:4222`. There is at least one. */

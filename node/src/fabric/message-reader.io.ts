@@ -35,7 +35,7 @@ export class MessageReader {
 
   /** Reads a chunk, which must not change afterwards. Throws if a line or a payload is too long. */
   push(chunk: Buffer): void {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       at = this.#missingBytes === 0 ? this.#readLine(chunk, at) : this.#readPayload(chunk, at)
     }
   }

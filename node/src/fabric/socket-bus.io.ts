@@ -114,7 +114,7 @@ function writeMessage(socket: Socket, line: string, { pieces }: Chunks): void {
 /** Replaces the client as the socket's reader, from the first chunk that begins with an operation. */
 function takeOverReading(client: ClientInternals, socket: Socket, isPaced: boolean): void {
   const { transport, parser, subscriptions } = client
-  const [readByClient] = socket.listeners('data')
+  const [readByClient] = socket.listeners('data') as ((chunk: Buffer) => void)[]
   const reader = new MessageReader({
     message: (sid, subject, reply, payload) =>
       subscriptions.get(sid)?.callback(null, new SocketMessage(subject, reply, payload)),

@@ -22,12 +22,7 @@ export interface LimitWarning {
 
 /** The resources and the limits of the doors, which are watched although `limitTable` has no row for them. */
 type OtherLimitName =
-  | 'disk'
-  | 'memory'
-  | 'heap'
-  | 'idempotencyKeyMemory'
-  | 'clientsMax'
-  | 'kafkaConnectionsMax'
+  'disk' | 'memory' | 'heap' | 'idempotencyKeyMemory' | 'clientsMax' | 'kafkaConnectionsMax'
 
 const removeGroups =
   'find unused groups with `quorate group ls`, and remove them with `quorate group rm`'

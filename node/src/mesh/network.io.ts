@@ -134,7 +134,7 @@ function sharedReadSocket(options: net.SocketConstructorOpts): net.Socket {
  * the socket's handle, which is not a documented interface, so other versions of Node.js keep the original socket.
  */
 function withSharedReads(accepted: net.Socket): net.Socket {
-  if (!process.versions.node.startsWith('24.')) return accepted.resume()
+  if (!process.versions.node.startsWith('26.')) return accepted.resume()
   const handle: net.SocketConstructorOpts['handle'] = Reflect.get(accepted, '_handle')
   Reflect.set(accepted, '_handle', null)
   accepted.destroy()

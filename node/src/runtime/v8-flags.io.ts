@@ -16,8 +16,8 @@ const flags = [
   // By default, V8 starts a full collection for every 64 MiB of new buffers, however large the heap is. This flag counts
   // the buffers together with the heap.
   '--external-memory-accounted-in-global-limit',
-  // V8 starts a minor collection when young buffers take twice this size. Once the heap exists, the flag does nothing else.
-  '--scavenger-max-new-space-capacity-mb=16',
+  // By default, the buffers may grow by only 30% between two full collections, whatever `heapGrowingPercent` returns.
+  '--external-memory-max-growing-factor=2.5',
   // A write passes once through several hundred short functions, which by default stay in the mid-tier compiler for more
   // than 10,000 writes. That compiler does not inline stores to private fields, so the top tier takes its place.
   '--no-maglev --invocation-count-for-turbofan=400',
@@ -71,8 +71,8 @@ const idleCollection = {
   grownBytesMin: 32 * mib,
 } as const
 
-/** V8's flags are not a stable interface, so they are set only on Node.js 24, where their effect was measured. */
-const measuredVersion = /^24\./
+/** V8's flags are not a stable interface, so they are set only on Node.js 26, where their effect was measured. */
+const measuredVersion = /^26\./
 
 /**
  * Sets V8's flags, and keeps adjusting the garbage collector until the process exits. `processBytes` is the memory limit

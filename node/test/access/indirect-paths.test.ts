@@ -386,7 +386,7 @@ describe('a dead-letter queue', () => {
   test('replays a record only to members that may consume the topic that it came from', () => {
     const [{ group, topic, rights }, secret] = [withDeadLetter(), consumed()]
     rig.bury(group, secret.topic)
-    for (let page = rig.owner.call(`dlq-replay.${group}`); page.next; )
+    for (let page = rig.owner.call(`dlq-replay.${group}`); page.next;)
       page = rig.owner.call(`dlq-replay.${group}`, { after: page.next })
     rig.cluster.pass(100)
     const next = (by: Login, from: string) => by.code(`next.${group}.${from}`)
@@ -401,7 +401,7 @@ describe('a dead-letter queue', () => {
     rig.owner.call(`group-reset.${group}.${topic}`, { to: 'earliest' })
     rig.bury(group, topic)
     rig.join(group, 'hidden.>')
-    for (let page = rig.owner.call(`dlq-replay.${group}`); page.next; )
+    for (let page = rig.owner.call(`dlq-replay.${group}`); page.next;)
       page = rig.owner.call(`dlq-replay.${group}`, { after: page.next })
     const by = newUser(rights)
     const session = rig.session(joined, { replays: true })

@@ -103,7 +103,7 @@ export class TableRig {
   read(from = this.state().startOffset, maxBytes = 65_536): Row[] {
     const { client } = this
     const rows: Row[] = []
-    for (let position = from; ; ) {
+    for (let position = from; ;) {
       const reply = client.fetch(this.topicId, 0, position, { maxBytes })
       expect(reply.error).toBeUndefined()
       if (position >= reply.highWatermark) return rows
@@ -122,7 +122,7 @@ export class TableRig {
   browse(query: object): number[] {
     const { client } = this
     const offsets: number[] = []
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const page = client.call('read', 'table', { limit: 37, maxValueBytes: 1, ...query, after })
       expect(page.error).toBeUndefined()
       offsets.push(...page.records.map(({ offset }: Row) => offset))

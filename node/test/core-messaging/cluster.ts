@@ -86,7 +86,7 @@ export class Cluster {
   }
 
   settle(): void {
-    for (let moved = true; moved; ) {
+    for (let moved = true; moved;) {
       moved = false
       for (const from of this.nodes) {
         for (const to of this.nodes) while (this.deliverOne(from, to)) moved = true

@@ -44,7 +44,7 @@ describe('a connection of the NATS door', () => {
       'UNSUB 1\r\nPUB in.c 0\r\n\r\nPING\r\nPUB nobody 1\r\nx\r\nBAD\r\n'
     const converse = (sizes: () => number): string => {
       const link = new MemoryDoor().link()
-      for (let start = 0; start < conversation.length; ) {
+      for (let start = 0; start < conversation.length;) {
         const size = sizes()
         link.say(conversation.slice(start, start + size))
         start += size

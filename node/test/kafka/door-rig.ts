@@ -121,7 +121,7 @@ export class RigLink extends MemoryLink {
   /** Returns the frames that have arrived since the last call, without their lengths. */
   frames(): Buffer[] {
     const frames: Buffer[] = []
-    for (let rest = Buffer.concat(this.pieces.splice(0)); rest.length > 0; ) {
+    for (let rest = Buffer.concat(this.pieces.splice(0)); rest.length > 0;) {
       const end = 4 + rest.readInt32BE()
       frames.push(rest.subarray(4, end))
       rest = rest.subarray(end)

@@ -266,7 +266,7 @@ describe('receive', () => {
     say(second!, '+TERM bad')
     cluster.until('it is in the dead-letter queue', () => 'deadLetter' in trace().groups[0])
     const pending = ask({ waitMs: 20_000 })
-    for (let page = admin('dlq-replay'); page.next; )
+    for (let page = admin('dlq-replay'); page.next;)
       page = admin('dlq-replay', { after: page.next })
     const [replayed] = messagesOf(client.wait(pending))
     expect(replayed).toMatchObject({ id: `${topic}/0/0`, value: 'mail', headers: {} })

@@ -49,7 +49,7 @@ function leaderOf(client: TestClient, topicId: number, partition = 0): string | 
 
 function allValues(client: TestClient, topicId: number, partition = 0, from = 0): string[] {
   const values: string[] = []
-  for (let offset = from; ; ) {
+  for (let offset = from; ;) {
     const reply = client.fetch(topicId, partition, offset)
     expect(reply.error).toBeUndefined()
     const records = splitBatches(reply.batches).flatMap(({ bytes }) => decodeBatch(bytes))

@@ -649,7 +649,7 @@ describe('a snapshot', () => {
     rig.host.proposeConfiguration({ voters: [1], learners: [4] })
     rig.settle()
     const extent = { index: 0, term: 0 }
-    for (let append = rig.sent.at(-1)!.message; append.type === 'append'; ) {
+    for (let append = rig.sent.at(-1)!.message; append.type === 'append';) {
       const rejected = append.previous.index
       const place = { match: 0, reached: 0, hintTerm: 0, rejected, extent }
       const refusal = { ...place, success: false, recovering: false, session: 5 }

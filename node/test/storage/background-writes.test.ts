@@ -263,7 +263,7 @@ describe('the moves of many logs', () => {
 test('a power cut at any step of a move in several pieces loses nothing', () => {
   const probe = { reached() {}, provoke: (site: string) => site === 'storage.move-piece-small' }
   let operation = 0
-  for (let crashed = true; crashed; ) {
+  for (let crashed = true; crashed;) {
     operation += 1
     const node = new TestNode(`cut-${operation}`, { ...smallOptions, probe }).open().run(100)
     const entries = node.append([3000, 1200, 9000, 100], 1)

@@ -43,9 +43,7 @@ export const headerFilter: Schema<HeaderFilter> = dictionary(
  * means the first record whose own timestamp is at or after it.
  */
 export type GroupStart =
-  | 'earliest'
-  | 'latest'
-  | { readonly timeMs: number; readonly byTimestamp?: true }
+  'earliest' | 'latest' | { readonly timeMs: number; readonly byTimestamp?: true }
 const starts = [
   oneOf('earliest', 'latest'),
   closed(inline({ timeMs: count, byTimestamp: optional(oneOf(true)) })),

@@ -45,7 +45,7 @@ function skipFrame(cursor: Lz77Cursor): boolean {
   const sizeBytes = sizeFlag === 0 && hasWindow ? 0 : 1 << sizeFlag
   const dictionaryBytes = (1 << (descriptor & 3)) >> 1
   cursor.skip(Number(hasWindow) + dictionaryBytes + sizeBytes)
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     const header = cursor.littleEndian(3)
     isLast = (header & 1) === 1
     cursor.skip(((header >> 1) & 3) === repeatingBlock ? 1 : header >> 3)

@@ -273,7 +273,7 @@ export class FabricStream {
   /** Moves `sizeBytes` unsent bytes to `pieces`, beginning with unsent piece `first`. Returns the next piece to use. */
   #take(pieces: Uint8Array[], sizeBytes: number, first: number): number {
     let index = first
-    for (let roomBytes = sizeBytes; roomBytes > 0; ) {
+    for (let roomBytes = sizeBytes; roomBytes > 0;) {
       const piece = this.#unsent[index]!
       if (piece.byteLength > roomBytes) {
         pieces.push(piece.subarray(0, roomBytes))

@@ -28,8 +28,7 @@ export interface NatsHeaders {
 }
 
 export type HeaderSource =
-  | Readonly<Record<string, string>>
-  | Iterable<readonly [name: string, value: string]>
+  Readonly<Record<string, string>> | Iterable<readonly [name: string, value: string]>
 
 const version = 'NATS/1.0'
 const lineEnd = '\r\n'

@@ -14,13 +14,7 @@ import type { TransactOperation } from '../codecs/transact-types.ts'
  * At a dead-letter queue, `ask` and `acknowledge` need only consume on its group.
  */
 export type TopicUse =
-  | 'describe'
-  | 'produce'
-  | 'consume'
-  | 'manage'
-  | 'ask'
-  | 'acknowledge'
-  | 'decide'
+  'describe' | 'produce' | 'consume' | 'manage' | 'ask' | 'acknowledge' | 'decide'
 export type GroupUse = 'describe' | 'consume' | 'manage'
 
 /** Something that a request needs. Resources are named as the request names them, which may be by an id. */

@@ -133,7 +133,7 @@ export const elsewhere: readonly Row[] = [
     pages: ['docs/operating/monitoring.md'],
     runBy: 'cluster-tests/test/full/process/secure-cluster.test.ts',
   },
-  { lines: /^npm install .* node@24$/, notRun: 'it only downloads another copy of Node' },
+  { lines: /^npm install .* node@26$/, notRun: 'it only downloads another copy of Node' },
   { lines: /-w examples\/chaos-handlers$/, runBy: 'quorate/test/long/simulations/example.test.ts' },
   { lines: /^npm (?:test|run check|run test:full)$/, runBy: '.ci/run' },
   { lines: /^npm run test:long/, notRun: 'it takes too long; the nightly workflow runs it' },

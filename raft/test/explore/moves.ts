@@ -22,7 +22,7 @@ const feeding: ReadonlySet<Message['type']> = new Set([
 /** Heartbeats, until these have all there is: new boot ids need a few to be believed. */
 export function feed(turn: Turn, id: ReplicaId, among: readonly ReplicaId[], heldUp: number): void {
   let beats = 0
-  for (let isMoving = true; isMoving; ) {
+  for (let isMoving = true; isMoving;) {
     const { leadership } = turn.at(id).raft
     if (leadership === undefined) return
     const before = whatFeedingMoves(turn, among)

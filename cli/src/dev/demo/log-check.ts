@@ -34,8 +34,7 @@ export interface CheckResult {
 }
 
 export type DemoSendOutcome =
-  | { readonly partition: number; readonly offset: number }
-  | { readonly error: unknown }
+  { readonly partition: number; readonly offset: number } | { readonly error: unknown }
 
 interface Send {
   readonly record: SentRecord

@@ -55,7 +55,7 @@ export function encodeToFit(
 ): Uint8Array {
   let others: Compression[] = fields.compression === 'none' ? [] : ['none']
   if (records.length === 1 && records[0]!.isCopy) others = [...others, 'gzip', 'zstd']
-  for (let attempt = fields; ; ) {
+  for (let attempt = fields; ;) {
     try {
       return encodeBatchWithin(records, attempt, bytesMax)
     } catch (error) {

@@ -241,7 +241,7 @@ export class PrefetchBuffer {
     run.last = before
     if (before === undefined) this.#forget(from)
     else before.next = undefined
-    for (let lease: Lease | undefined = from; lease !== undefined; ) {
+    for (let lease: Lease | undefined = from; lease !== undefined;) {
       const { state, next }: Lease = lease
       if (lease === run.unstarted) run.unstarted = undefined
       this.#release(lease)

@@ -23,9 +23,7 @@ interface DataSource<Tx> {
 
 /** A client of Prisma 7, a `DataSource` of TypeORM, or a function that creates an ORM on one connection. */
 export type Orm<Connection, Tx> =
-  | PrismaClient<Tx>
-  | DataSource<Tx>
-  | ((connection: Connection) => Transactional<Tx>)
+  PrismaClient<Tx> | DataSource<Tx> | ((connection: Connection) => Transactional<Tx>)
 
 /** Validates the option `orm`, and returns the function that runs a transaction of that ORM. */
 export function ormTransaction(orm: Orm<PoolClient, unknown>, pool: Pool): OrmTransaction {

@@ -16,7 +16,7 @@ from ._transport import CALLS_MAX, IDLE_SECONDS, NoResponseError, NotHttpError, 
 class OfLoop:
     session: aiohttp.ClientSession
     turns: asyncio.Semaphore
-    closer: AsyncGenerator[None, None]
+    closer: AsyncGenerator[None]
     """Closes the session. `asyncio.run` finalizes all asynchronous generators before it closes its loop."""
 
 
@@ -77,7 +77,7 @@ class AiohttpTransport:
         return own
 
 
-async def _close_at_the_end(session: aiohttp.ClientSession) -> AsyncGenerator[None, None]:
+async def _close_at_the_end(session: aiohttp.ClientSession) -> AsyncGenerator[None]:
     try:
         yield
     finally:

@@ -24,7 +24,7 @@ class AsyncioTasks:
         task.add_done_callback(self._finished)
         task.add_done_callback(lambda _: job.close())  # A task that is cancelled early has never started its job.
 
-    def call(self, handler: Handler, message: Message) -> "TaskCall":
+    def call(self, handler: Handler, message: Message) -> TaskCall:
         return TaskCall(handler, message)
 
     async def run_blocking(self, function: Callable[[], None]) -> None:

@@ -9,13 +9,11 @@ import types
 from collections.abc import Callable, Coroutine, Generator
 from functools import partial
 from threading import Lock
-from typing import Any, TypeVar, cast
-
-Result = TypeVar("Result")
+from typing import Any, cast
 
 
 @types.coroutine
-def blocking(call: Callable[[], Result]) -> Generator[Any, Any, Result]:
+def blocking[Result](call: Callable[[], Result]) -> Generator[Any, Any, Result]:
     """Makes a call that may block. The awaiting coroutine must be run by `drive`."""
     return cast(Result, (yield call))
 
@@ -24,7 +22,7 @@ async def sleep(seconds: float) -> None:
     await blocking(partial(time.sleep, seconds))
 
 
-def drive(coroutine: Coroutine[Any, Any, Result], lock: "Lock | None" = None) -> Result:
+def drive[Result](coroutine: Coroutine[Any, Any, Result], lock: Lock | None = None) -> Result:
     """Runs a coroutine to its end. If there is a `lock`, the caller must hold it.
 
     The lock is released only during blocking calls. Coroutines that share a lock therefore take turns at their

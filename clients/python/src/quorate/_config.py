@@ -51,7 +51,7 @@ def read_login(path: CredentialsPath) -> Login:
             raise invalid(f"{name} needs a user with a password, or a token (HTTP takes no NKey); {remedy}")
     try:
         tls = ssl.create_default_context(cadata=fields["ca"]) if fields.get("ca") else None
-    except (ssl.SSLError, TypeError):
+    except ssl.SSLError, TypeError:
         raise invalid(f"{name} is not valid: ca must be a certificate in PEM format") from None
     if tls:
         tls.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # `ca` may be an intermediate authority.

@@ -118,7 +118,7 @@ class Nodes:
             fields = json.loads(response.data)["error"]
             retriable = fields["retriable"] or response.status in (500, 503, 504)
             refusal = QuorateError(fields["code"], fields["message"], retriable, fields["outcome"])
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             raise _failed(
                 node, f"answered with status {response.status}, but not as a quorate node", is_change
             ) from None

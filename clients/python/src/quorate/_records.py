@@ -112,7 +112,7 @@ def seconds_until(delay: str | int) -> float:
         return float(parts[1]) * UNIT_SECONDS[parts[2] or "ms"]
     try:
         return (datetime.fromisoformat(str(delay)) - datetime.now(UTC)).total_seconds()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return 0
 
 

@@ -15,7 +15,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from time import monotonic
 from typing import Any
 from urllib.parse import urlsplit
@@ -40,7 +40,6 @@ class SocketTransport:
         self._turns: queue.SimpleQueue[None] = queue.SimpleQueue()
         for _ in range(CALLS_MAX):
             self._turns.put(None)
-        self._system_tls: ssl.SSLContext | None = None
         self._is_closed = False
         weakref.finalize(self, _close_all, self._idle)
 
@@ -95,7 +94,7 @@ class SocketTransport:
         try:
             connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if url.scheme == "https":
-                tls = request.tls or self._load_system_tls()
+                tls = request.tls or self._system_tls
                 connection.sock.settimeout(_left(deadline))
                 connection.sock = tls.wrap_socket(connection.sock, server_hostname=host.rstrip("."))
         except BaseException:
@@ -103,10 +102,9 @@ class SocketTransport:
             raise
         return connection
 
-    def _load_system_tls(self) -> ssl.SSLContext:
-        # In Python 3.11, `cached_property` takes a lock for the whole class, which a fork could copy while it is held.
-        self._system_tls = self._system_tls or ssl.create_default_context()
-        return self._system_tls
+    @cached_property
+    def _system_tls(self) -> ssl.SSLContext:
+        return ssl.create_default_context()
 
 
 def _left(deadline: float) -> float:

@@ -55,7 +55,7 @@ def check_handler(handler: object, *, can_await: bool) -> None:
             raise invalid(NEEDS_ASYNC_CLIENT)
     try:
         signature = inspect.signature(handler, follow_wrapped=False)
-    except (TypeError, ValueError):  # Some built-in functions have none.
+    except TypeError, ValueError:  # Some built-in functions have none.
         return
     # A decorator may declare the signature of the function that it wraps, and supply further arguments itself.
     if inspect.isfunction(function := getattr(handler, "__func__", handler)) and not vars(function):

@@ -45,7 +45,7 @@ class ThreadTasks:
     def start(self, job: Job, *, for_handlers: bool = False) -> None:
         (self._handlers if for_handlers else self._others).submit(job)
 
-    def call(self, handler: Handler, message: Message) -> "ThreadCall":
+    def call(self, handler: Handler, message: Message) -> ThreadCall:
         return ThreadCall(self._context.copy(), handler, message)
 
     async def run_blocking(self, function: Callable[[], None]) -> None:
@@ -77,7 +77,7 @@ class Pool:
     ThreadPoolExecutor would refuse work once the main thread has ended, and break the exit of a forked child.
     """
 
-    def __init__(self, name: str, lock: "threading.Lock", run: Callable[[Job], None]) -> None:
+    def __init__(self, name: str, lock: threading.Lock, run: Callable[[Job], None]) -> None:
         self._name, self._lock, self._run = name, lock, run
         self._jobs: queue.SimpleQueue[Job | None] = queue.SimpleQueue()
         self._threads = 0

@@ -39,7 +39,7 @@ NO_METADATA_SECONDS = 60.0
 CLEANUP_SECONDS = 10.0
 KEEP_SETTINGS = {"keepSettings": True}
 
-current_worker: ContextVar["Worker | None"] = ContextVar("quorate.worker", default=None)
+current_worker: ContextVar[Worker | None] = ContextVar("quorate.worker", default=None)
 """The worker whose handler is running. It keeps `close` from waiting for the handler that has called it."""
 
 

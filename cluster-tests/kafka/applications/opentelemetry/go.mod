@@ -1,6 +1,6 @@
 module quorate/opentelemetry
 
-go 1.25.0
+go 1.27.0
 
 require (
 	github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kafkametricsreceiver v0.146.0

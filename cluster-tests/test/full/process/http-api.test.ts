@@ -126,7 +126,7 @@ test('an open event stream gets a new record, and does not delay the shutdown of
   expect(response.status).toBe(200)
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader()
   await api('POST', 'topics/tailed/records', { valueJson: { id: 7 } }, 'one')
-  for (let text = ''; !text.includes('{\\"id\\":7}'); ) {
+  for (let text = ''; !text.includes('{\\"id\\":7}');) {
     const { value, done } = await reader.read()
     expect(done, text).toBe(false)
     text += value

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { plannedCluster } from '../../process/support.ts'
 import { needs, oldestServerNode } from '../../support/needs.ts'
 
-test('a node and the command run on Node.js 24.0.0', needs('oldest-node'), async () => {
+test('a node and the command run on Node.js 26.0.0', needs('oldest-node'), async () => {
   // The launcher replaces the first word of the node's command, which is the pinned Node. Without the variable, the
   // process would load the tests' bundle instead of the sources.
   const script = 'unset CHECKOUT_BUNDLE; shift; exec "$0" "$@"'

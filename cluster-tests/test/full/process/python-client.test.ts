@@ -1,11 +1,9 @@
 // Installs the wheel of the Python client outside the checkout, and runs its tests against a locked cluster with TLS.
-// The full tier uses the oldest supported Python, and the long tier the newest.
 import { join } from 'node:path'
 import { connect, type Topic, topic, withTombstones } from '@quorate/client'
 import { PlannedCluster, quorate, runCommand } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
-import { casesOfTier } from '../../../../scripts/testing/tier.ts'
-import { newestPythonCommand, pythonCommand, pythonPackage } from '../../../src/process/python.ts'
+import { pythonCommand, pythonPackage } from '../../../src/process/python.ts'
 import { needs } from '../../support/needs.ts'
 
 const timeoutMs = 420_000
@@ -46,61 +44,54 @@ const topics: Record<keyof typeof values, Topic<unknown>> = {
 }
 const codecs = ['json', 'text', 'bytes'] as const
 
-const pythons = [
-  { version: 'oldest', python: pythonCommand },
-  { version: 'newest', python: newestPythonCommand },
-]
+test('the Python client passes its tests, and exchanges values with the Node.js client', {
+  ...needs('python'),
+  timeout: timeoutMs + 60_000,
+}, async () => {
+  const cluster = await PlannedCluster.format({ arguments: ['--auto-create-topics'] })
+  onTestFinished(() => cluster.stop())
+  const { folder, nodes } = cluster
+  const environment = {
+    PYTHONPATH: join(folder, 'packages'),
+    PYTHONDONTWRITEBYTECODE: '1',
+    QUORATE_HTTP_NODES: nodes.map(({ http }) => `https://${http}`).join(','),
+    QUORATE_SERVER: cluster.servers.join(','),
+    QUORATE_CREDENTIALS: join(folder, 'app.json'),
+  }
+  const install = '-m pip install --no-index --no-deps --no-build-isolation --target packages'
+  await Promise.all([
+    startLocked(cluster),
+    succeeds(
+      runCommand(pythonCommand, [...install.split(' '), pythonPackage], { folder, timeoutMs }),
+    ),
+  ])
 
-test.for(casesOfTier(pythons, ({ version }) => version === 'oldest'))(
-  'the Python client passes its tests on the $version Python, and exchanges values with the Node.js client',
-  {
-    ...needs('python'),
-    timeout: timeoutMs + 60_000,
-  },
-  async ({ python }: { python: string }) => {
-    const cluster = await PlannedCluster.format({ arguments: ['--auto-create-topics'] })
-    onTestFinished(() => cluster.stop())
-    const { folder, nodes } = cluster
-    const environment = {
-      PYTHONPATH: join(folder, 'packages'),
-      PYTHONDONTWRITEBYTECODE: '1',
-      QUORATE_HTTP_NODES: nodes.map(({ http }) => `https://${http}`).join(','),
-      QUORATE_SERVER: cluster.servers.join(','),
-      QUORATE_CREDENTIALS: join(folder, 'app.json'),
+  await using client = await connect(cluster.servers, { credentials: join(folder, 'admin.json') })
+  await using producer = client.producer()
+  for (const codec of codecs) {
+    await client.admin.createTopic(`app-${codec}`, { partitions: 1 })
+    const shared = withTombstones(topics[codec])
+    for (const value of values[codec])
+      await producer.send(shared, value, { key: 'clé', headers: { by: 'Zoë' } })
+  }
+
+  const pytest = [
+    '-m',
+    'pytest',
+    '-p',
+    'no:cacheprovider',
+    '--tb=short',
+    join(pythonPackage, 'tests'),
+  ]
+  const withPid = { ...environment, FIRST_NODE_PID: String(cluster.node('n1').pid) }
+  await succeeds(runCommand(pythonCommand, pytest, { folder, timeoutMs, environment: withPid }))
+
+  for (const codec of codecs) {
+    const stored: unknown[] = []
+    const raw = withTombstones(topic(`app-${codec}`, { codec: 'bytes' }))
+    for await (const { key, headers, value } of client.stream(raw, { from: 'earliest' })) {
+      if (stored.push([key, headers, value && Buffer.from(value).toString('base64')]) === 6) break
     }
-    const install = '-m pip install --no-index --no-deps --no-build-isolation --target packages'
-    await Promise.all([
-      startLocked(cluster),
-      succeeds(runCommand(python, [...install.split(' '), pythonPackage], { folder, timeoutMs })),
-    ])
-
-    await using client = await connect(cluster.servers, { credentials: join(folder, 'admin.json') })
-    await using producer = client.producer()
-    for (const codec of codecs) {
-      await client.admin.createTopic(`app-${codec}`, { partitions: 1 })
-      const shared = withTombstones(topics[codec])
-      for (const value of values[codec])
-        await producer.send(shared, value, { key: 'clé', headers: { by: 'Zoë' } })
-    }
-
-    const pytest = [
-      '-m',
-      'pytest',
-      '-p',
-      'no:cacheprovider',
-      '--tb=short',
-      join(pythonPackage, 'tests'),
-    ]
-    const withPid = { ...environment, FIRST_NODE_PID: String(cluster.node('n1').pid) }
-    await succeeds(runCommand(python, pytest, { folder, timeoutMs, environment: withPid }))
-
-    for (const codec of codecs) {
-      const stored: unknown[] = []
-      const raw = withTombstones(topic(`app-${codec}`, { codec: 'bytes' }))
-      for await (const { key, headers, value } of client.stream(raw, { from: 'earliest' })) {
-        if (stored.push([key, headers, value && Buffer.from(value).toString('base64')]) === 6) break
-      }
-      expect(stored.slice(3), codec).toEqual(stored.slice(0, 3))
-    }
-  },
-)
+    expect(stored.slice(3), codec).toEqual(stored.slice(0, 3))
+  }
+})

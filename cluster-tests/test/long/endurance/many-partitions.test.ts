@@ -150,7 +150,7 @@ async function command(cluster: PlannedCluster, ...words: readonly string[]): Pr
 /** Requests every page of a list from a node's HTTP API, and returns the number of items in `field`. */
 async function countAll(http: string, path: string, field = ''): Promise<number> {
   const url = new URL(`http://${http}/api/v1${path}`)
-  for (let count = 0; ; ) {
+  for (let count = 0; ;) {
     const response = await fetch(url)
     const page = (await response.json()) as Record<string, unknown[]> & { next?: string }
     expect(page, path).not.toHaveProperty('error')

@@ -62,7 +62,7 @@ test('publint and are-the-types-wrong accept every package', async () => {
   }
 })
 
-test('a CommonJS project on Node 20 compiles, runs the test of the tutorial and is led to Node 24', async () => {
+test('a CommonJS project on Node 20 compiles, runs the test of the tutorial and is led to Node 26', async () => {
   const project = join(folder, 'project')
   mkdirSync(project)
   writeFileSync(join(project, 'package.json'), '{}\n')
@@ -84,7 +84,7 @@ test('a CommonJS project on Node 20 compiles, runs the test of the tutorial and 
   writeFileSync(join(project, 'chaos.test.mjs'), block(tutorial, '// chaos.test.mjs'))
   expect(await shell(project, block(tutorial, '--test chaos.test.mjs'))).toContain('pass 1')
 
-  const remedy = block(installing, 'node@24').trim()
+  const remedy = block(installing, 'node@26').trim()
   expect(await shell(project, '! npx quorate --version 2>&1')).toContain(remedy)
 })
 

@@ -1,7 +1,8 @@
 // Changes the real sources under each patch, as a refactoring would. The patch must follow a rename or a move, and must
 // not take other code when its own is gone. If it does, add neighbouring code to its `find` and `replace`.
 import { resolve } from 'node:path'
-import { API } from 'typescript/unstable/sync'
+import { createFileSystemLayer } from 'typescript/fs'
+import { API } from 'typescript/sync'
 import { afterAll, describe, expect, test } from 'vitest'
 import type { Mutant, Patch } from '../../../src/mutants/mutant.ts'
 import { checkedOut, patchedFiles, repository } from '../../../src/mutants/place.ts'
@@ -79,17 +80,15 @@ describe.each(mutants)('each patch of $name', ({ patches }) => {
 // A name that occurs only in a replacement cannot follow a rename. The compiler notices that it is gone.
 describe('the compiler', () => {
   const config = resolve(repository, 'tsconfig.mutants.json')
-  const virtual = new Map<string, string>()
   const files = mutants.flatMap((mutant) => [...patchedFiles(mutant).keys()])
   const compilerOptions = { composite: false, declarationMap: false, noEmit: true, types: ['node'] }
-  virtual.set(config, JSON.stringify({ extends: './tsconfig.base.json', compilerOptions, files }))
-  const fs = {
-    readFile: (path: string) => virtual.get(path),
-    fileExists: (path: string) => virtual.has(path) || undefined,
-  }
-  const compiler = new API({ cwd: repository, fs })
+  const configText = JSON.stringify({ extends: './tsconfig.base.json', compilerOptions, files })
+  const compiler = new API({ cwd: repository })
   afterAll(() => compiler.close())
-  let patched: string[] = []
+  const unpatched = compiler.createSnapshot({
+    openProjects: [config],
+    fileSystem: createFileSystemLayer([[config, configText]]),
+  })
 
   /** Mutants need not be well typed, so other errors than these do not matter. */
   const unknownName =
@@ -99,18 +98,14 @@ describe('the compiler', () => {
   const untyped = /'(?:before|kept|planned)' does not exist|on type 'Function'/
 
   function problemsOf(mutant: Pick<Mutant, 'name' | 'patches'>): string[] {
-    const restored = patched
-    for (const path of restored) virtual.delete(path)
     const texts = [...patchedFiles(mutant)].map(
       ([file, text]) => [resolve(repository, file), text] as const,
     )
-    for (const [path, text] of texts) virtual.set(path, text)
-    patched = texts.map(([path]) => path)
-    const fileChanges = { changed: [...restored, ...patched] }
-    using snapshot = compiler.updateSnapshot({ openProjects: [config], fileChanges })
-    const { program } = snapshot.getProject(config)!
-    return patched
-      .flatMap((path) => [
+    const fileSystem = createFileSystemLayer(texts)
+    using snapshot = unpatched.update({ openProjects: [config], fileSystem })
+    const { program } = snapshot.getConfiguredProject(config)!
+    return texts
+      .flatMap(([path]) => [
         ...program.getSyntacticDiagnostics(path),
         ...program
           .getSemanticDiagnostics(path)

@@ -125,7 +125,7 @@ export class JournalLedger {
     const behind = this.#logsOf(name).filter((log) => log.end.index > had(log))
     const open = new Set(behind.map(({ shard }) => shardKey(shard)))
     const names = [name]
-    for (let header = this.#headers.get(name); header !== undefined; ) {
+    for (let header = this.#headers.get(name); header !== undefined;) {
       for (const range of header.ranges)
         if (range.state !== undefined || range.before.index <= had(range))
           open.delete(shardKey(range.shard))

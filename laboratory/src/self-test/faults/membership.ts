@@ -27,11 +27,7 @@ import type { SimulatedClient } from '../clients/simulated-client.ts'
 type Request = MembershipChange | 'give-up-node'
 
 export type MembershipChange =
-  | 'add-node'
-  | 'remove-node'
-  | 'replace-node'
-  | 'move-partition'
-  | 'rebalance'
+  'add-node' | 'remove-node' | 'replace-node' | 'move-partition' | 'rebalance'
 
 const changes: ReadonlySet<string> = new Set<MembershipChange>([
   'add-node',

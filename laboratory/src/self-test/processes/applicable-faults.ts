@@ -5,13 +5,7 @@ import { type FileFault, fileFaultNames } from './file-faults.ts'
 import { type LinkFault, linkFaultNames } from './link-faults.ts'
 
 export type ProcessFault =
-  | LinkFault
-  | FileFault
-  | ServerFault
-  | 'kill'
-  | 'stop'
-  | 'pause'
-  | 'full-disk'
+  LinkFault | FileFault | ServerFault | 'kill' | 'stop' | 'pause' | 'full-disk'
 
 /** A fault of the NATS server that the target uses. */
 export type ServerFault = 'kill-nats' | 'pause-nats'

@@ -180,7 +180,7 @@ class ProxyDirection {
     this.#from = from
     this.#to = to
     this.#link = link
-    from.on('data', (bytes) => this.#take(bytes))
+    from.on('data', (bytes: Buffer) => this.#take(bytes))
     // `end` fires even on a paused socket. The `close` event that follows marks the relay as broken.
     from.on('end', () => this.#take(undefined))
     to.on('drain', () => {

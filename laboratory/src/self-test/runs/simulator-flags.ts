@@ -11,7 +11,7 @@ const flags = [
   '--invocation-count-for-turbofan=30000',
 ]
 
-/** V8's flags are not a stable interface, and an unknown one ends the process, so they are given only to Node.js 24. */
-export const simulatorFlags: readonly string[] = process.versions.node.startsWith('24.')
+/** V8's flags are not a stable interface, and an unknown one ends the process, so they are given only to Node.js 26. */
+export const simulatorFlags: readonly string[] = process.versions.node.startsWith('26.')
   ? flags
   : []

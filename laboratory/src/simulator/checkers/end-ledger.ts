@@ -300,14 +300,7 @@ const discardedByReset = 'is discarded by a reset that does not deliver it again
 const pagesOfPlansMax = 100
 
 type Ending =
-  | 'handled'
-  | 'filtered'
-  | 'expired'
-  | 'forwarded'
-  | 'parked'
-  | 'displaced'
-  | 'lost'
-  | 'unreadable'
+  'handled' | 'filtered' | 'expired' | 'forwarded' | 'parked' | 'displaced' | 'lost' | 'unreadable'
 
 /** The committed entry that makes a record leave its group. */
 interface EndingCommit {

@@ -233,7 +233,7 @@ class Highest<Each extends Answered> {
   }
 
   before(index: number): Each | undefined {
-    for (let each = this.#byAnswer[this.#seen]; each !== undefined; ) {
+    for (let each = this.#byAnswer[this.#seen]; each !== undefined;) {
       if (each.answerIndex > index) break
       if (this.#highest === undefined || each.offset > this.#highest.offset) this.#highest = each
       this.#seen += 1

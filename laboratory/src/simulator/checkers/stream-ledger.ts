@@ -92,7 +92,7 @@ function keyOf(subject: string, peerSubject: string): string {
 /** Removes the chunk from the front of the direction. Returns false if the direction does not begin with it. */
 function consume(direction: Direction, chunk: Uint8Array): boolean {
   const { pieces } = direction
-  for (let position = 0; position < chunk.byteLength; ) {
+  for (let position = 0; position < chunk.byteLength;) {
     const piece = pieces[0]
     if (piece === undefined) return false
     const sizeBytes = Math.min(piece.byteLength, chunk.byteLength - position)

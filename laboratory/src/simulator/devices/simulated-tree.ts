@@ -151,7 +151,7 @@ function walk(
   of: (folder: FolderNode) => ReadonlyMap<string, TreeNode>,
 ): TreeNode | undefined {
   let node: TreeNode | undefined = root
-  for (let start = 0; start < path.length; ) {
+  for (let start = 0; start < path.length;) {
     const slash = path.indexOf('/', start)
     const end = slash === -1 ? path.length : slash
     const part = path.slice(start, end)

@@ -9,7 +9,7 @@ export interface PostgresMessage {
 /** Splits bytes into messages. The bytes must end with a whole message. */
 export function decodeMessages(bytes: Buffer): PostgresMessage[] {
   const messages: PostgresMessage[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + 1 + bytes.readUInt32BE(at + 1)
     messages.push({ type: bytes.toString('latin1', at, at + 1), body: bytes.subarray(at + 5, end) })
     at = end

@@ -125,7 +125,9 @@ function takeConnections(
   options: HttpDoorOptions,
   limits: HttpLimits,
 ): Pick<HttpLoad, 'markBusy'> & { readonly sockets: ReadonlySet<Socket> } {
-  const serve = required(server.listeners('connection')[0], 'node:http listens for connections')
+  // node:http serves any duplex stream, although its types ask for a socket.
+  const listeners = server.listeners('connection') as ((connection: Duplex) => void)[]
+  const serve = required(listeners[0], 'node:http listens for connections')
   const sockets = new Set<Socket>()
   const idle = new FairQueue<Socket>(limits.idleConnectionsMax)
   /** The connections that were turned away, and that may still finish their handshake and read the answer. */

@@ -57,7 +57,7 @@ export function* pagesOfPartitions<Item>(
   items: readonly Item[],
   partitionsOf: (item: Item) => number,
 ): Iterable<Item[]> {
-  for (const left = [...items]; left.length > 0; )
+  for (const left = [...items]; left.length > 0;)
     yield left.splice(0, firstWithin(left, 4 * limits.partitionsPerTopicMax, partitionsOf).length)
 }
 

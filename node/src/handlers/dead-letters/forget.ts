@@ -144,7 +144,7 @@ export function* forgetDeadLetters(
   }
   const reply = keepsSetAside ? { partitions, kept } : { partitions }
   if (given.every(([, , count]) => count === 0)) return reply
-  for (let from = 0; ; ) {
+  for (let from = 0; ;) {
     const { skipped, next } = yield* step(from)
     for (const [at, count] of skipped.entries()) {
       if (keepsSetAside) kept.deadLetters += count

@@ -146,7 +146,7 @@ function* searchPiles(search: Search, piles: Pile[], readsInOneTurn: number): Ta
     return seen + kept.length
   }
   for (;;) {
-    for (let ranked = 0; ranked < rankedInOneTurn && piles.length > 0; )
+    for (let ranked = 0; ranked < rankedInOneTurn && piles.length > 0;)
       ranked += rankIn(piles.pop()!)
     if (piles.length === 0) return yield* readLetters(search, kept, readsInOneTurn)
     yield* sleep(0)

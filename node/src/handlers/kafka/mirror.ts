@@ -185,7 +185,7 @@ function* round(context: Context, pending: Set<string>): Task {
     yield* askCoordinator(context, (groups) => {
       for (const name of groups.takeChanged()) pending.add(name)
     })
-    for (const left = [...pending]; left.length > 0; )
+    for (const left = [...pending]; left.length > 0;)
       for (const name of yield* mirrorGroups(context, left.splice(0, groupsPerRead)))
         pending.delete(name)
   } catch (error) {

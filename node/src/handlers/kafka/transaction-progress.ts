@@ -50,7 +50,7 @@ export function* askProgress(
   ids: Iterable<string>,
 ): Task<ReadonlyMap<string, TransactionProgress> | undefined> {
   const found = new Map<string, TransactionProgress>()
-  for (const left = [...new Set(ids)]; left.length > 0; ) {
+  for (const left = [...new Set(ids)]; left.length > 0;) {
     const node = reachableCoordinator(context)
     if (node === undefined || !context.cluster.level.has(sizeLevel)) return undefined
     const body = { ids: left.splice(0, idsMax) }

@@ -280,7 +280,7 @@ class Editor {
   }
 
   change(from: number, to: number): void {
-    for (let offset = from; offset < to; ) {
+    for (let offset = from; offset < to;) {
       const page = pageOf(offset)
       if (page !== this.#page) this.#goTo(page)
       if (offset === page && to - page >= pageOffsets) {

@@ -141,7 +141,7 @@ export class SpanList {
 
   /** Adds the pages from `from` up to `to`, without those of the sorted `holes` that lie in them. */
   pushPages(from: number, to: number, holes: readonly number[]): void {
-    for (let start = from; start < to; ) {
+    for (let start = from; start < to;) {
       const excess = holes[countBefore(holes, start) + spanHolesMax] ?? to
       const end = Math.min(to, Math.max(start + pageOffsets, pageOf(excess)))
       this.push(partOf({ holes }, start, end))

@@ -106,7 +106,7 @@ export class Mover {
     yield* sleep(isLate ? 2 * limits.maintainIntervalMs : 0)
     // This loop polls, because no event fires when the cluster reaches the feature level that moves require.
     while (!this.#node.level.has(heldLevel)) yield* sleep(limits.maintainIntervalMs)
-    for (let failures = 0; this.#withDeadLetters(groupId) !== undefined; ) {
+    for (let failures = 0; this.#withDeadLetters(groupId) !== undefined;) {
       const outcome = yield* outcomeOf(this.#turns.run(this.#move(groupId)))
       const source = this.#sources.get(groupId)
       failures = 'error' in outcome ? failures + 1 : 0

@@ -170,7 +170,7 @@ export class GroupReport {
       return failures.all.slice(0, namedMax).map(({ offset }) => offset)
     }
     const offsets: number[] = []
-    for (let next = firstOpen(cursor); next < endOffset && offsets.length < namedMax; ) {
+    for (let next = firstOpen(cursor); next < endOffset && offsets.length < namedMax;) {
       offsets.push(next)
       next = passed.nextMissing(next + 1)
     }

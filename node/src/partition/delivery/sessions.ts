@@ -322,7 +322,7 @@ class Session implements Recipient {
     const places = new Map<GroupDelivery, ResultRange[]>()
     const nowMs = this.#dispatcher.nowMs()
     let admitted: Member | undefined
-    for (let hasNext = request.next(); hasNext; ) {
+    for (let hasNext = request.next(); hasNext;) {
       const member = this.#members.get(request.member)
       // Settlements come in runs of one member, so the rights are judged once for each run.
       if (member !== admitted) admitted = member?.isAdmitted() ? member : undefined

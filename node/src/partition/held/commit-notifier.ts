@@ -77,7 +77,7 @@ export class CommitNotifier {
   }
 
   *#notify(participant: Participant): Task {
-    for (let pauseMs = 0; participant.ids.length > 0; ) {
+    for (let pauseMs = 0; participant.ids.length > 0;) {
       if (pauseMs > 0) yield* sleep(pauseMs)
       const ids = participant.ids.slice(0, heldLimits.operations)
       const results = yield* this.#release(participant.shard, ids)

@@ -77,11 +77,7 @@ export interface DeleteRecordsCommand {
 
 /** A request that only the leader can answer. */
 export type ServedCommand =
-  | WriteCommand
-  | FetchCommand
-  | OffsetsCommand
-  | BrowseCommand
-  | DeleteRecordsCommand
+  WriteCommand | FetchCommand | OffsetsCommand | BrowseCommand | DeleteRecordsCommand
 
 export type PartitionMessage =
   | ServedCommand

@@ -121,7 +121,7 @@ class Ranking {
    * first, so that equal subscriptions need the fewest moves.
    */
   balance(): void {
-    for (let rank = this.#shares.length - 1; rank > 0 && this.#steps < balancingStepsMax; )
+    for (let rank = this.#shares.length - 1; rank > 0 && this.#steps < balancingStepsMax;)
       rank = this.#moveFrom(this.at(rank)) ? this.#shares.length - 1 : rank - 1
   }
 

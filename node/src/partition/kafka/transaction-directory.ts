@@ -505,7 +505,7 @@ export class TransactionDirectory {
    */
   #nextIdle(except: string): string | undefined {
     const { applied, stored } = this.#host
-    for (let next = applied.firstFrom(this.#searchFrom); next !== undefined; ) {
+    for (let next = applied.firstFrom(this.#searchFrom); next !== undefined;) {
       this.#searchFrom = next.began + 1
       const row = stored.get(next.key)
       const isUnchanged = row?.timeMs === next.value.timeMs

@@ -24,8 +24,7 @@ export interface TimestampedOffset {
 
 /** `found` is undefined if no record matches. */
 export type TimestampAnswer =
-  | { readonly found: TimestampedOffset | undefined }
-  | { readonly error: ErrorCode }
+  { readonly found: TimestampedOffset | undefined } | { readonly error: ErrorCode }
 
 const readBytes = 256 * 1024
 /** The number of records after which the event loop may get a turn. */
@@ -101,7 +100,7 @@ class TimestampSearch {
     this.#offset = 0
     this.#passedMs = noTimestamp
     // Retention and compaction go on during the reads, so each round looks at the state again.
-    for (let fromIndex = 0; ; ) {
+    for (let fromIndex = 0; ;) {
       this.#offset = Math.max(this.#offset, machine.readableFrom)
       if (this.#offset >= this.#endOffset) return undefined
       if (clock.monotonicMs() > this.#untilMs) throw new QuorateError('QUORATE_OVERLOADED')
@@ -168,7 +167,7 @@ class TimestampSearch {
   *#inSpan(span: TimestampSpan): Task<TimestampedOffset | undefined> {
     const { host } = this.#leadership
     let highestMs = noTimestamp
-    for (let index = span.firstIndex; index <= span.lastIndex; ) {
+    for (let index = span.firstIndex; index <= span.lastIndex;) {
       const entries = yield* this.#read(index, span.lastIndex)
       if (entries.length === 0) return undefined
       for (const batch of entries.flatMap(batchesOf)) {

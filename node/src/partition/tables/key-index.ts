@@ -135,7 +135,7 @@ export class KeyIndex {
   }
 
   #relink(first: RowAddress): void {
-    for (let address = first; address !== 0; ) {
+    for (let address = first; address !== 0;) {
       const next = this.#next(address)
       this.link(address)
       address = next

@@ -101,7 +101,7 @@ const powersOfTwo = Float64Array.from({ length: 55 }, (_, exponent) => 2 ** expo
 
 function readBits(bytes: Uint8Array, bit: number, width: number): number {
   let value = 0
-  for (let done = 0; done < width; ) {
+  for (let done = 0; done < width;) {
     const shift = (bit + done) & 7
     const taken = Math.min(8 - shift, width - done)
     const byte = bytes[(bit + done) >>> 3] ?? outOfBounds()
@@ -113,7 +113,7 @@ function readBits(bytes: Uint8Array, bit: number, width: number): number {
 
 /** Writes `value` into bits that are still 0. */
 function writeBits(bytes: Uint8Array, bit: number, width: number, value: number): void {
-  for (let done = 0; done < width; ) {
+  for (let done = 0; done < width;) {
     const shift = (bit + done) & 7
     const at = (bit + done) >>> 3
     const part = (value / (powersOfTwo[done] ?? outOfBounds())) & 0xff

@@ -235,7 +235,7 @@ export class BlockCrcs {
   }
 
   add(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.byteLength; ) {
+    for (let at = 0; at < bytes.byteLength;) {
       const filled = this.byteLength % this.#blockBytes
       const piece = bytes.subarray(at, at + this.#blockBytes - filled)
       this.values.push(crc32c(piece, filled === 0 ? 0 : this.values.pop()))

@@ -15,7 +15,7 @@ export async function copyOpenFile(descriptor: number, path: string, mode: numbe
   const piece = new Uint8Array(pieceBytes)
   const copy = await fs.promises.open(path, 'w', mode)
   try {
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const { bytesRead } = await read(descriptor, piece, 0, pieceBytes, position)
       if (bytesRead === 0) break
       await copy.writeFile(piece.subarray(0, bytesRead))

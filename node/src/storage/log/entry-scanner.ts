@@ -79,7 +79,7 @@ export class EntryScanner {
     if (byteLength === 0) return emptyChunks
     const first = this.#piece(0).subarray(this.#within, this.#within + byteLength)
     const pieces = [first]
-    for (let wanted = byteLength - first.byteLength; wanted > 0; ) {
+    for (let wanted = byteLength - first.byteLength; wanted > 0;) {
       const piece = this.#piece(pieces.length).subarray(0, wanted)
       pieces.push(piece)
       wanted -= piece.byteLength

@@ -257,7 +257,7 @@ function segmentRanges(disk: Disk, segment: Segment, owner: SegmentOwner): Verif
   const check = new SegmentCheck(segment, owner)
   const file = disk.openSync(path, 'read')
   try {
-    for (let position = 0; position < sizeBytes; ) {
+    for (let position = 0; position < sizeBytes;) {
       const block = new Uint8Array(Math.min(readBytes, sizeBytes - position))
       const read = readOrZeros(file, block, position)
       if (read === 0) break

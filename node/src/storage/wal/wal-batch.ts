@@ -133,7 +133,7 @@ export class WalBatch {
       this.#addMissing(work, first, placed)
       return
     }
-    for (let from = 0; from < entries.length; ) from = this.#addRun(work, from, placed)
+    for (let from = 0; from < entries.length;) from = this.#addRun(work, from, placed)
   }
 
   #addMark(work: WalWork, kind: RecordKind, index: number): void {

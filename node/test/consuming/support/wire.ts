@@ -133,7 +133,7 @@ export class TappedClient {
   get settlements(): string[][] {
     const kindsOf = ({ payload }: Request) => {
       const kinds: string[] = []
-      for (const reader = new SettleRequestReader(chunksOf(payload)); reader.next(); )
+      for (const reader = new SettleRequestReader(chunksOf(payload)); reader.next();)
         kinds.push(reader.kind)
       return kinds
     }

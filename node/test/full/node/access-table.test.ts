@@ -112,7 +112,7 @@ describe('a change of users', () => {
     expect(cluster.simulation.nowMs - beganMs).toBeGreaterThanOrEqual(limits.accessConfirmMs)
 
     const listed: string[][] = []
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const page = ada.call('user-list', undefined, { after })
       listed.push(page.users.map(({ name }: { name: string }) => name))
       after = page.next

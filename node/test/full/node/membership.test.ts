@@ -54,7 +54,7 @@ function leaderOf(client: TestClient, topicId: number): string {
 function values(by: TestClient, topicId: number): string[] {
   const client = cluster.client(leaderOf(by, topicId))
   const found: string[] = []
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const reply = client.fetch(topicId, 0, offset)
     expect(reply.error).toBeUndefined()
     const records = splitBatches(reply.batches).flatMap(({ bytes }) => decodeBatch(bytes))

@@ -108,13 +108,13 @@ class Run {
   }
 
   *#sleep(forMs: number): Program {
-    for (const untilMs = this.#nowMs + forMs; this.#nowMs < untilMs; ) yield
+    for (const untilMs = this.#nowMs + forMs; this.#nowMs < untilMs;) yield
   }
 
   *#faults(): Program {
     const cluster = this.#cluster
     const { names, network } = cluster
-    for (const untilMs = this.#nowMs + faultsMs; this.#nowMs < untilMs; ) {
+    for (const untilMs = this.#nowMs + faultsMs; this.#nowMs < untilMs;) {
       yield* this.#sleep(500 + this.#draw(1000))
       // A write takes only a few milliseconds, so the idle senders are woken just before the fault.
       this.#faultCount += 1
@@ -166,7 +166,7 @@ class Run {
     const link: Link = {}
     while (!this.#isCalm) {
       const jobs = Array.from({ length: this.#pick([1, 1, 3, 6]) }, () => this.#newJob(sender))
-      for (let open = jobs; open.length > 0; ) {
+      for (let open = jobs; open.length > 0;) {
         yield* this.#send(link, open)
         // A sender may give up on a job that is known not to be stored, and must not repeat an unknown one without a key.
         open = open.filter(({ outcome, idempotencyKey, delay }) => {

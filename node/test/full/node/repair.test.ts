@@ -28,7 +28,7 @@ function produce(client: TestClient, from: number, to: number): void {
 
 function numbersIn(client: TestClient, topicId: number): number[] {
   const numbers: number[] = []
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const { batches, error } = client.fetch(topicId, 0, offset)
     expect(error).toBeUndefined()
     const records = splitBatches(batches).flatMap(({ bytes }) => decodeBatch(bytes))

@@ -16,7 +16,7 @@ const keys = (count: number): string[] => Array.from({ length: count }, (_, each
 function poll(client: TestClient, forMs: number, pauseMs = 0): number[] {
   const { simulation } = rig.cluster
   const timesMs: number[] = []
-  for (const untilMs = simulation.nowMs + forMs; simulation.nowMs < untilMs; ) {
+  for (const untilMs = simulation.nowMs + forMs; simulation.nowMs < untilMs;) {
     const { reply } = client.wait(client.ask('$Q.1.next.g.jobs', chunksOf()))
     if (reply !== undefined) {
       timesMs.push(simulation.nowMs)

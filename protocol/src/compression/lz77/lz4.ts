@@ -88,7 +88,7 @@ function readSequences(cursor: Lz77Cursor): boolean {
  */
 function readLength(cursor: Lz77Cursor, inToken: number): number {
   if (inToken < 15) return inToken
-  for (let length = inToken; ; ) {
+  for (let length = inToken; ;) {
     const byte = cursor.byte()
     length += byte
     if (byte < 255) return length

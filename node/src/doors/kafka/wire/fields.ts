@@ -4,15 +4,7 @@
 import { type Chunks, emptyChunks } from '@quorate/protocol'
 
 type Scalar =
-  | 'bool'
-  | 'int8'
-  | 'int16'
-  | 'int32'
-  | 'int64'
-  | 'uuid'
-  | 'string'
-  | 'bytes'
-  | 'records'
+  'bool' | 'int8' | 'int16' | 'int32' | 'int64' | 'uuid' | 'string' | 'bytes' | 'records'
 
 /** Says how a field is encoded, and in which versions of its message. */
 export type WireLayout = (

@@ -119,7 +119,7 @@ class MessageReader {
   take(byteLength: number): Chunks {
     this.#claim(byteLength)
     const pieces: Uint8Array[] = []
-    for (let left = byteLength; left > 0; ) {
+    for (let left = byteLength; left > 0;) {
       const part = this.#piece().subarray(this.#within, this.#within + left)
       pieces.push(part)
       this.#within += part.length
