@@ -47,8 +47,8 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
     harm: 'a failover of the coordinator starts a rebalance in a stable group of Kafka consumers',
     patches: [
       inConsumers(
-        'this.#head = head',
-        'this.#head = { ...head, epoch: head.epoch + 1, isAssigned: false }',
+        'this.#host = host\nthis.#head = head',
+        'this.#host = host\nthis.#head = { ...head, epoch: head.epoch + 1, isAssigned: false }',
       ),
     ],
     says: /although no member has joined or left/,

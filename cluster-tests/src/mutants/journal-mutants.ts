@@ -15,7 +15,12 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'journal-chain-unchecked',
     harm: 'a reader of the journal does not check the hash chain of the entries',
-    patches: [inBackup('journal/unpacked-log')('verifyEntry(this.#last, entry)', 'undefined')],
+    patches: [
+      inBackup('journal/unpacked-log')(
+        'const fault = verifyEntry(this.#last, entry)',
+        'const fault = undefined',
+      ),
+    ],
     says: /does not name the damaged object/,
   },
   {

@@ -73,7 +73,15 @@ const bugs: readonly Omit<Mutant, 'kind' | 'budget'>[] = [
   {
     name: 'kafka-replaced-instance-commits',
     harm: 'a static member that has been replaced overwrites the offsets of its successor',
-    patches: [inMembers('? member : kafkaErrors.FENCED_INSTANCE_ID', '? member : member')],
+    patches: [
+      inMembers(
+        `this.#byId.get(memberId) : this.ofInstance(groupInstanceId)
+    if (member === undefined) return kafkaErrors.UNKNOWN_MEMBER_ID
+    return member.record.memberId === memberId ? member : kafkaErrors.FENCED_INSTANCE_ID`,
+        `this.#byId.get(memberId) : this.ofInstance(groupInstanceId)
+    return member ?? kafkaErrors.UNKNOWN_MEMBER_ID`,
+      ),
+    ],
     says: /is fenced by a newer member/,
   },
   {
