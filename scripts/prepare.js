@@ -4,7 +4,7 @@
 // root manifest point at the sources, for programs in this checkout and projects that link to it. This
 // file is plain JavaScript, because the Node that runs it may be older than the pinned one.
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, isAbsolute } from 'node:path'
 
 const manifestOf = (path) => JSON.parse(readFileSync(path, 'utf8'))
@@ -12,6 +12,14 @@ const manifestOf = (path) => JSON.parse(readFileSync(path, 'utf8'))
 function write(path, text) {
   mkdirSync(dirname(path), { recursive: true })
   writeFileSync(path, text)
+}
+
+// The pinned Node has one package for each platform, and all of them provide the command `node`. When npm 9 or 10
+// discards the packages of the other platforms, it can delete that command too.
+if (!existsSync('node_modules/.bin/node')) {
+  const packages = Object.keys(manifestOf('bench/package.json').optionalDependencies)
+  const pinned = packages.find((name) => existsSync(`node_modules/${name}/bin/node`))
+  if (pinned !== undefined) symlinkSync(`../${pinned}/bin/node`, 'node_modules/.bin/node')
 }
 
 const isPacking = isAbsolute(process.env.npm_package_resolved ?? '')
