@@ -94,6 +94,7 @@ interface ManifestText {
   readonly scripts?: Readonly<Record<string, string>>
   readonly dependencies?: Readonly<Record<string, string>>
   readonly devDependencies?: Readonly<Record<string, string>>
+  readonly optionalDependencies?: Readonly<Record<string, string>>
   readonly peerDependencies?: Readonly<Record<string, string>>
 }
 
@@ -118,6 +119,7 @@ function manifestOf(folder: string, text: ManifestText): Manifest {
     dependencies: new Set([
       ...Object.keys(text.dependencies ?? {}),
       ...Object.keys(text.devDependencies ?? {}),
+      ...Object.keys(text.optionalDependencies ?? {}),
       ...Object.keys(text.peerDependencies ?? {}),
     ]),
   }
