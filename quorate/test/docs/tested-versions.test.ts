@@ -8,6 +8,7 @@ const read = (path: string): string =>
 test('the reference of stores lists the versions that the tests install', () => {
   const installed: Record<string, string> = {
     ...JSON.parse(read('cluster-tests/package.json')).devDependencies,
+    ...JSON.parse(read('cluster-tests/package.json')).optionalDependencies,
     ...JSON.parse(read('cluster-tests/frameworks/package.json')).devDependencies,
     '@electric-sql/pglite': /^pglite_version=(.*)/m.exec(read('.ci/install'))?.[1],
   }
