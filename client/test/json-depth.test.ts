@@ -9,7 +9,7 @@ test('the JSON codec writes a value that is nested 3,000 levels deep', () => {
 })
 
 test('the JSON codec reads any depth, and names the limit for a value that it cannot write', () => {
-  // V8 writes plain data of any depth, but uses the stack once it has met a `toJSON` method.
+  // `JSON.stringify` has no depth limit for plain data. The date makes it use its recursive implementation, which has one.
   const value = [new Date(0), decode(nested(100_000))]
   expect(() => encode(value)).toThrow(/nested deeper than .* 4,000 levels/)
 })

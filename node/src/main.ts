@@ -38,7 +38,10 @@ import { type DataLock, lockDataFolder } from './storage/folder/lock.io.ts'
 import { planNode } from './storage/folder/plan.ts'
 import { formatAddress, parseAddress } from './text/address.ts'
 
-/** A small buffer that stays in use keeps its whole pool in memory, and Node.js makes pools of 64 KiB by default. */
+/**
+ * The size of the blocks from which Node.js allocates small buffers. One buffer that stays in use keeps its whole block in
+ * memory, so a node uses less than the default of 64 KiB.
+ */
 const bufferPoolBytes = 8 * 1024
 
 /** Returns the real clock, timers and event loop. */

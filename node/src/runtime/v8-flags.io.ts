@@ -12,12 +12,19 @@ import type { MemoryMeter } from '../observe/memory-meter.ts'
 
 const mib = 1024 * 1024
 
+/**
+ * The range of the percentage by which memory may grow between two full collections. With less growth than `min`, a
+ * nearly full node would do little but collect garbage.
+ */
+const growingPercent = { min: 10, max: 150 }
+
 const flags = [
   // By default, V8 starts a full collection for every 64 MiB of new buffers, however large the heap is. This flag counts
   // the buffers together with the heap.
   '--external-memory-accounted-in-global-limit',
-  // By default, the buffers may grow by only 30% between two full collections, whatever `heapGrowingPercent` returns.
-  '--external-memory-max-growing-factor=2.5',
+  // V8 has a separate cap on how much buffer memory may grow between two full collections, which is 30% by default. This
+  // flag raises that cap, so that the percentage from `heapGrowingPercent` applies to the buffers too.
+  `--external-memory-max-growing-factor=${1 + growingPercent.max / 100}`,
   // A write passes once through several hundred short functions, which by default stay in the mid-tier compiler for more
   // than 10,000 writes. That compiler does not inline stores to private fields, so the top tier takes its place.
   '--no-maglev --invocation-count-for-turbofan=400',
@@ -57,8 +64,6 @@ const semiSpaceBytesMax = 8 * mib
 const garbageBytes = { least: 64 * mib, most: 112 * mib, withBuffers: 160 * mib }
 /** The fraction of the process's limit that live memory and garbage may fill. The rest is lost to fragmentation. */
 const collectedShare = 0.75
-/** With less growth than `min`, a nearly full node would do little but collect garbage. */
-const growingPercent = { min: 10, max: 150 }
 
 /** A node with many replicas starts a full collection early if it is idle, and its heap has grown since the last one. */
 const idleCollection = {
