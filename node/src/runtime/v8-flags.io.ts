@@ -25,6 +25,10 @@ const flags = [
   // V8 has a separate cap on how much buffer memory may grow between two full collections, which is 30% by default. This
   // flag raises that cap, so that the percentage from `heapGrowingPercent` applies to the buffers too.
   `--external-memory-max-growing-factor=${1 + growingPercent.max / 100}`,
+  // V8 allocates directly in the old generation where many earlier objects have survived, as they do while writes queue
+  // up or thousands of replicas start. That decision lasts, so one stall would make a node keep all later records until
+  // a full collection.
+  '--no-allocation-site-pretenuring',
   // A write passes once through several hundred short functions, which by default stay in the mid-tier compiler for more
   // than 10,000 writes. That compiler does not inline stores to private fields, so the top tier takes its place.
   '--no-maglev --invocation-count-for-turbofan=400',
@@ -47,9 +51,6 @@ const manyReplicasFlags = [
   // the same moment. The top-tier compiler would take more CPU time than the work itself, so it gets only functions that
   // stay hot. It must remain enabled, because mid-tier code that is compiled without it would never be replaced.
   '--maglev --invocation-count-for-turbofan=30000',
-  // V8 allocates directly in the old generation where many earlier objects have survived. After thousands of replicas
-  // have started, that would apply to short-lived objects too, which only a full collection can then free.
-  '--no-allocation-site-pretenuring',
 ] as const
 
 /** The size at which each half of the young generation stops growing. V8 would let it reach 64 MiB. */

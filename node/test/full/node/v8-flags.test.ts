@@ -60,3 +60,31 @@ test('with many replicas, optimized code stays, and other code reaches the top t
   const output = execFileSync(process.execPath, [...flags, '--input-type=module', '-e', script])
   expect(JSON.parse(output.toString())).toEqual([true, [true, false], true, true])
 })
+
+/** Keeps many objects of one allocation site alive, and prints whether the site's next object is in the young generation. */
+const queueingScript = (setsFlags: boolean) => `
+  import { setV8Flags } from '${source}'
+  import { ProcessMemoryMeter } from '${meter}'
+  if (${setsFlags}) setV8Flags(new ProcessMemoryMeter(), 2 ** 30)
+  const write = (number) => ({ number, next: undefined })
+  void %PrepareFunctionForOptimization(write)
+  const queue = []
+  for (let number = 0; number < 1_000_000; number += 1) queue.push(write(number))
+  queue.length = 0
+  void %OptimizeFunctionOnNextCall(write)
+  console.log(%InYoungGeneration(write(0)))
+`
+
+test('after writes have queued up, later ones are still allocated in the young generation', () => {
+  const flags = [
+    '--allow-natives-syntax',
+    '--no-warnings',
+    '--min-semi-space-size=4',
+    '--max-semi-space-size=4',
+  ]
+  const isYoung = (setsFlags: boolean) => {
+    const args = [...flags, '--input-type=module', '-e', queueingScript(setsFlags)]
+    return execFileSync(process.execPath, args).toString().trim()
+  }
+  expect([isYoung(false), isYoung(true)]).toEqual(['false', 'true'])
+})
