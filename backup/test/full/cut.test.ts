@@ -63,6 +63,20 @@ test('a paused leader acknowledges nothing, and resumes by itself if it hears no
   )
 })
 
+test('the node that takes the cut goes on acknowledging while it waits for the others to pause', () => {
+  begin('pauses-last')
+  const atNear = cluster.client('n1')
+  atNear.wait(atNear.askProduce('near', 'x'))
+  delay('n1', 'n2', 100)
+  const cut = askLonger(400)
+  for (let passedMs = 0; passedMs < 1000; passedMs += 50) {
+    const write = atNear.askProduce('near', 'x')
+    cluster.pass(50)
+    expect(write.answer?.text).toContain('"offset"')
+  }
+  expect(obstacleOf(cut)).toBeUndefined()
+})
+
 test('a slow node is an obstacle only if it leads a partition', () => {
   begin('slow')
   delay('n1', 'n3', 100)

@@ -4,14 +4,19 @@ import { expect, test } from 'vitest'
 import type { CutService } from '../../src/partition/cut/cut-service.ts'
 import { type LeaderRow, NodePause, notConfirmed } from '../../src/partition/cut/node-pause.ts'
 
-/** Pauses and resumes leaders that are confirmed after `answerMs`, or synchronously for 0. */
-function cut(count: number, answerMs: (partition: number) => number) {
+/**
+ * Pauses and resumes leaders whose quorums answer after `answerMs`, or synchronously for 0. The node heartbeat confirms
+ * all leaders from `heartbeatMs` on.
+ */
+function cut(count: number, answerMs: (partition: number) => number, heartbeatMs = Infinity) {
   const simulation = new Simulation('pause')
   const host = simulation.host('n1')
   const pause = new NodePause(host, () => 0)
-  let [asking, askingMax] = [0, 0]
+  const startMs = simulation.nowMs
+  let [asked, asking, askingMax] = [0, 0, 0]
   for (let partition = 0; partition < count; partition += 1) {
-    const confirm: CutService['confirm'] = (_term, _sequence, done) => {
+    const askQuorum: CutService['askQuorum'] = (_term, done) => {
+      asked += 1
       asking += 1
       askingMax = Math.max(askingMax, asking)
       const answer = (): void => {
@@ -25,7 +30,8 @@ function cut(count: number, answerMs: (partition: number) => number) {
       shard: { topicId: 1, partition },
       pause: () => ({ term: 1, index: 7, logStartIndex: 0 }),
       resume: () => {},
-      confirm,
+      isConfirmedAfter: (_term, _sequence) => simulation.nowMs - startMs >= heartbeatMs,
+      askQuorum,
     } as CutService)
   }
   const reports: (LeaderRow[] | undefined)[] = []
@@ -33,15 +39,28 @@ function cut(count: number, answerMs: (partition: number) => number) {
   pause.resume('first', (rows) => reports.push(rows))
   simulation.runUntil(simulation.nowMs + 8000)
   expect(reports.map((rows) => rows?.length)).toEqual([count])
-  return { askingMax, unconfirmed: reports[0]!.filter((row) => row[2] === notConfirmed).length }
+  const unconfirmed = reports[0]!.filter((row) => row[2] === notConfirmed).length
+  return { asked, askingMax, unconfirmed }
 }
 
+test('only one leader asks its quorum if the node heartbeat confirms the others', () => {
+  expect(cut(100, () => 5, 4)).toEqual({ asked: 1, askingMax: 1, unconfirmed: 0 })
+})
+
+test('a first leader without an answer does not keep the others from being confirmed', () => {
+  expect(cut(100, (partition) => (partition === 0 ? 60_000 : 5), 4).unconfirmed).toBe(1)
+})
+
+test('a node without leaders reports an empty list', () => {
+  expect(cut(0, () => 5)).toEqual({ asked: 0, askingMax: 0, unconfirmed: 0 })
+})
+
 test('thousands of leaders ask their quorums a few at a time, and get the time that this takes', () => {
-  expect(cut(5000, () => 5)).toEqual({ askingMax: 8, unconfirmed: 0 })
+  expect(cut(5000, () => 5)).toEqual({ asked: 5000, askingMax: 8, unconfirmed: 0 })
 })
 
 test('a busy node with 1,700 leaders lets no more of them ask at a time', () => {
-  expect(cut(1700, () => 15)).toEqual({ askingMax: 8, unconfirmed: 0 })
+  expect(cut(1700, () => 15)).toEqual({ asked: 1700, askingMax: 8, unconfirmed: 0 })
 })
 
 test.each([25, 45, 70, 99, 150, 300])(

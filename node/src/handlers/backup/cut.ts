@@ -1,6 +1,6 @@
-// `backup-cut` finds one instant for a backup, and the index at which every partition stood then. This node asks all
-// nodes to pause their leaders, and resumes them when all have answered. At that instant all leaders were paused
-// together, so their applied entries contain no effect without its cause.
+// `backup-cut` finds one instant for a backup, and the index at which every partition stood then. This node asks the
+// other nodes to pause their leaders. When they have answered, it pauses its own, and resumes all nodes at once. At that
+// instant all leaders were paused together, so their applied entries contain no effect without its cause.
 //
 // A leader's index counts only if its pause covered that instant, and a quorum has confirmed its term afterwards. A
 // node that is down or slow is therefore no obstacle, as long as it leads no partition. The metadata is read last, so
@@ -85,7 +85,9 @@ function* pauseAndResume(
   context: Context,
   pauseMs: number,
 ): Task<{ reports: ReadonlyMap<string, NodeReport>; timeMs: number }> {
-  const nodes = context.cluster.nodeIds().filter((node) => context.cluster.isUp(node))
+  const { cluster } = context
+  const others = cluster.nodeIds().filter((node) => node !== cluster.self && cluster.isUp(node))
+  const nodes = [...others, cluster.self]
   /** For each node that has answered, the id of its pause or the reason why it has not paused. */
   const answers = new Map<string, { readonly id: string } | string>()
   const answerMs = Math.round(answerShare * pauseMs)
@@ -106,7 +108,9 @@ function* pauseAndResume(
     if ('error' in outcome) return `did not confirm its leaders (${outcome.error.message})`
     return outcome.value ?? `was not told to resume within ${pauseMs} ms ${longerPause}`
   }
-  yield* race<unknown>(sleep(answerMs), all(nodes.map(pause)))
+  yield* race<unknown>(sleep(answerMs), all(others.map(pause)))
+  // This node pauses last, so that its own acknowledgements do not wait for the round trip.
+  yield* pause(cluster.self)
   isResumed = true
   const timeMs = Math.floor(context.held.clusterTimeMs())
   const reports = yield* all(nodes.map(resume))
@@ -157,19 +161,24 @@ function topicRows(
     }
   }
   const obstacles: string[] = []
-  const rows = [...context.metadata().state.topics.values()].map(({ id, name, partitions }) => [
-    id,
-    ...partitions.flatMap(({ partition }) => {
+  const rows: number[][] = []
+  for (const { id, name, partitions } of context.metadata().state.topics.values()) {
+    const row = [id]
+    rows.push(row)
+    for (const { partition } of partitions) {
       const shard = { topicId: id, partition }
       const leader = leaders.get(shardKey(shard))
-      if (leader !== undefined && leader.row[2] >= 0) return leader.row.slice(2)
+      if (leader !== undefined && leader.row[2] >= 0) {
+        row.push(leader.row[2], leader.row[3])
+        continue
+      }
+      row.push(-1, -1)
       const ofLeader = leaderObstacle(context, shard, leader, reports)
       const place = `partition ${partition} of topic ${name}`
       if (ofLeader !== undefined) obstacles.push(`the leader of ${place}, ${ofLeader}`)
       else if (!isPartial) obstacles.push(`${place} has no leader`)
-      return [-1, -1]
-    }),
-  ])
+    }
+  }
   if (obstacles.length === 0) return rows
   const others = obstacles.length - 1
   const more = others === 1 ? '1 more partition is' : `${others} more partitions are`

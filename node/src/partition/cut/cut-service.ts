@@ -1,7 +1,7 @@
 // Pauses one partition leader for the cut of a backup. A paused leader goes on appending, replicating and committing,
 // but applies nothing. Everything that a partition shows to others follows from applied entries: acknowledgements,
 // fetches, deliveries and the messages of transactions. So no entry after the reported index can have an effect during
-// the pause, unless another replica has become the leader, which `confirm` rules out.
+// the pause, unless another replica has become the leader, which the confirmation rules out.
 
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { LeaderContext, LeaderService } from '../service/leader-service.ts'
@@ -24,6 +24,9 @@ export class CutService implements LeaderService {
   readonly #leaders: Set<CutService>
   readonly #readIndex: ReadIndex
   #isClosed = false
+  readonly #applyCommitted = (): void => {
+    if (!this.#isClosed) this.#leadership.host.applyCommitted()
+  }
 
   /** The service is in `leaders` for as long as its leadership lasts. */
   constructor(leadership: LeaderContext, leaders: Set<CutService>, readIndex: ReadIndex) {
@@ -53,22 +56,20 @@ export class CutService implements LeaderService {
     host.pauseApplying(false)
     // An idle leader gets no message, because thousands of them would delay the acknowledgements of the busy ones.
     if (host.applied === host.log.lastIndex) return
-    runLater(() => {
-      if (!this.#isClosed) host.applyCommitted()
-    })
+    runLater(this.#applyCommitted)
   }
 
   /**
-   * Finds out whether this replica was the only leader until its pause ended, and has led in `term` all the time.
-   * `sequence` is what `NodeLiveness.beat` returned after the pause. If a quorum has answered those heartbeats already,
-   * `done` is called synchronously, and a resting shard is not woken.
+   * Returns true if a quorum has answered a node heartbeat from after the pause, which proves that this replica was the
+   * only leader in `term` until then. `sequence` is what `NodeLiveness.beat` returned. A resting shard is not woken.
    */
-  confirm(term: number, sequence: number, done: (isConfirmed: boolean) => void): void {
+  isConfirmedAfter(term: number, sequence: number): boolean {
+    return !this.#isClosed && this.#leadership.host.isConfirmedAfter(term, sequence)
+  }
+
+  /** Proves the same as `isConfirmedAfter` with a ReadIndex round. */
+  askQuorum(term: number, done: (isConfirmed: boolean) => void): void {
     const { host, runLater } = this.#leadership
-    if (!this.#isClosed && host.isConfirmedAfter(term, sequence)) {
-      done(true)
-      return
-    }
     runLater(() => {
       if (this.#isClosed || host.term !== term) done(false)
       else this.#readIndex(done)

@@ -1,12 +1,14 @@
 // Pauses all partition leaders of this node for the cut of a backup, which handlers/backup/cut.ts coordinates. A node
 // has at most one pause at a time, and ends it by itself when the time that it was asked for is over. Neither a lost
 // message nor overlapping backups can therefore delay acknowledgements for longer than that.
+//
+// The code of a cut visits the leaders in loops, and not with inline callbacks. V8 drops the optimized code of such a
+// callback in each full garbage collection, and compiling it again takes more CPU time than several cuts.
 
 import type { Host } from '@quorate/actors'
 import { limits } from '../../limits/limits.ts'
-import { outOfBounds } from '../../observe/invariants.ts'
-import type { ShardId } from '../../storage/log/log-entry.ts'
-import type { CutService, PausedAt } from './cut-service.ts'
+import { Confirmation, type PausedLeader } from './confirmation.ts'
+import type { CutService } from './cut-service.ts'
 
 /** The index in a `LeaderRow` of a leader that had not applied an entry of its own term. */
 export const notReady = -1
@@ -23,18 +25,6 @@ export type LeaderRow = readonly [
 
 /** The share of the coordinator's timeout for which a node waits for its leaders to be confirmed. */
 const confirmShare = 0.75
-/**
- * The number of leaders that ask their quorums at a time. If thousands asked at once, sends and heartbeats would wait
- * for all of their messages.
- */
-const confirmationsMax = 8
-/**
- * The interval at which a node checks its pace. If it would miss its deadline, because the network is slow or some leaders
- * have no quorum, twice as many leaders may ask at a time, but at most `growthMax` more.
- */
-const paceCheckMs = 100
-/** The most by which one check raises the number of leaders that may ask their quorums at a time. */
-const growthMax = 32
 
 /**
  * Returns how long the coordinator waits for a node to confirm this many leaders. It allows 3 ms for each, in
@@ -47,8 +37,7 @@ export function confirmTimeoutMs(leaders: number): number {
 
 interface Pause {
   readonly id: string
-  /** `at` is undefined for a leader that was not ready, and is therefore not paused. */
-  readonly leaders: readonly { readonly leader: CutService; readonly at: PausedAt | undefined }[]
+  readonly leaders: readonly PausedLeader[]
 }
 
 export class NodePause {
@@ -67,7 +56,9 @@ export class NodePause {
   /** Stops applying entries at every leader. Returns false, and does nothing, while another pause is in effect. */
   pause(id: string, pauseMs: number = limits.backupPauseMs): boolean {
     if (this.#pause !== undefined) return false
-    const leaders = [...this.leaders].map((leader) => ({ leader, at: leader.pause() }))
+    const leaders: PausedLeader[] = []
+    for (const leader of this.leaders)
+      leaders.push({ leader, at: leader.pause(), isConfirmed: false })
     const pause = { id, leaders }
     this.#pause = pause
     this.#host.setTimer(() => this.#expire(id), pauseMs)
@@ -92,62 +83,15 @@ export class NodePause {
     }
     this.#pause = undefined
     for (const { leader } of pause.leaders) leader.resume()
-    this.#confirm(pause, done)
-  }
-
-  /**
-   * Waits for the confirmations, but not for so long that one stuck leader would cost the node its whole reply. The
-   * first few leaders ask their own quorums. Meanwhile the peers answer a node heartbeat, which usually confirms all others.
-   */
-  #confirm({ leaders }: Pause, done: (rows: LeaderRow[]) => void): void {
     const sequence = this.#beat()
-    const confirmed = new Set<CutService>()
-    let isReported = false
-    const report = (): void => {
-      if (isReported) return
-      isReported = true
-      done(leaders.map(({ leader, at }) => rowOf(leader.shard, at, confirmed.has(leader))))
-    }
-    const allowedMs = confirmTimeoutMs(leaders.length) * confirmShare
-    this.#host.setTimer(report, allowedMs)
-    const waiting = leaders.flatMap(({ leader, at }) => (at ? [{ leader, term: at.term }] : []))
-    let [started, answered, allowed] = [0, 0, confirmationsMax]
-    let isStarting = false
-    const startMore = (): void => {
-      // A leader may answer synchronously, which must not deepen the stack.
-      if (isStarting) return
-      isStarting = true
-      while (!isReported && started < waiting.length && started - answered < allowed) {
-        const { leader, term } = waiting[started++] ?? outOfBounds()
-        leader.confirm(term, sequence, (isConfirmed) => {
-          if (isConfirmed) confirmed.add(leader)
-          answered += 1
-          startMore()
-        })
-      }
-      isStarting = false
-      if (answered === waiting.length) report()
-    }
-    const proceed = (checksLeft: number): void => {
-      startMore()
-      if (isReported || started === waiting.length) return
-      const answeredBefore = answered
-      this.#host.setTimer(() => {
-        const expected = (answered - answeredBefore) * checksLeft
-        if (expected < waiting.length - answered) allowed += Math.min(allowed, growthMax)
-        proceed(checksLeft - 1)
-      }, paceCheckMs)
-    }
-    // The last checks are left out, so that the leaders that start last have time for their answers.
-    proceed(Math.floor(allowedMs / paceCheckMs) - 4)
+    const allowedMs = confirmTimeoutMs(pause.leaders.length) * confirmShare
+    const report = (): void => done(pause.leaders.map(rowOf))
+    new Confirmation(this.#host, pause.leaders, sequence, report).start(allowedMs)
   }
 }
 
-function rowOf(
-  { topicId, partition }: ShardId,
-  at: PausedAt | undefined,
-  isConfirmed: boolean,
-): LeaderRow {
+function rowOf({ leader, at, isConfirmed }: PausedLeader): LeaderRow {
+  const { topicId, partition } = leader.shard
   if (at === undefined) return [topicId, partition, notReady, 0]
   const index = isConfirmed ? at.index : notConfirmed
   return [topicId, partition, index, at.logStartIndex]
