@@ -29,7 +29,7 @@ const dayMs = 86_400_000
 
 function ageP99({ agesMs }: LongTurn): string {
   const sorted = agesMs.toSorted((one, other) => one - other)
-  return rounded((sorted[Math.ceil(0.99 * sorted.length) - 1] ?? Number.NaN) / 1000, 1)
+  return rounded((sorted[Math.ceil(0.99 * sorted.length) - 1] ?? Number.NaN) / 1000, 2)
 }
 
 function objectsPerDay({ objectTimesMs }: LongTurn): number {
@@ -52,8 +52,10 @@ export function longTurnTable(turns: readonly LongTurn[], partitions: number): R
     columns: ['measure', 'a tenth of the highest rate', 'half of the highest rate', 'goal'],
     rows: [
       row('Sends/s', '', ({ sends }) => thousands(sends.perSecond)),
+      row('Seconds', '', ({ sends }) => thousands(sends.seconds)),
       row('Failed sends', '0', ({ sends }) => `${sends.failed}`),
       row('Age of the newest point, p99 in s', '7', ageP99),
+      row('Highest age, in s', '', ({ agesMs }) => rounded(Math.max(...agesMs) / 1000, 2)),
       row('Highest age when the load begins, in s', '', ({ firstAgesMs }) =>
         rounded(Math.max(...firstAgesMs) / 1000, 1),
       ),

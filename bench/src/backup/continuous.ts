@@ -36,14 +36,14 @@ import {
   type StoredJournalObject,
 } from './running-backup.ts'
 import { backupPairs, baselinePairs, type IntervalPair } from './sender-pairs.ts'
-import { type TurnTarget, turn } from './turn.ts'
+import { recordBytes, type TurnTarget, turn } from './turn.ts'
 
 export interface ContinuousBenchOptions {
   /** The number of turns with pairs of intervals at half of the highest rate. The other rates get one turn each. */
   readonly rounds: number
   readonly warmUpSeconds: number
   readonly sharesCores?: boolean
-  /** The default is 90 seconds. */
+  /** The default is five minutes. A turn ends earlier when it has sent `longTurnBytesMax`. */
   readonly longTurnSeconds?: number | undefined
   /** The number of pairs in each turn below the highest rate. The default is 8. */
   readonly pairsPerTurn?: number | undefined
@@ -57,6 +57,8 @@ const unpaced = Number.POSITIVE_INFINITY
 const leadInMs = 2 * everySeconds * 1000
 /** The point of the second round stays the newest for one more interval. */
 const firstAgesEndMs = leadInMs + everySeconds * 1000
+/** The journal of a long turn is kept in memory. */
+const longTurnBytesMax = 7 * 1024 ** 3
 const sampleEveryMs = 10
 const settleMs = 1000
 
@@ -72,12 +74,15 @@ interface ContinuousSetup {
 }
 
 export function continuousBackup(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
-  const { rounds, longTurnSeconds = 90, pairsPerTurn = 8 } = options
+  const { rounds, longTurnSeconds = 300, pairsPerTurn = 8 } = options
   return withSetup(options, async ({ target, to, highest }) => {
     const longTurns: LongTurn[] = []
     for (const divisor of [10, 2]) {
       const own = { ...to, prefix: `long-${divisor}` }
-      longTurns.push(await takeLongTurn(target, own, (await highest()) / divisor, longTurnSeconds))
+      const perSecond = (await highest()) / divisor
+      const secondsMax = Math.floor(longTurnBytesMax / (perSecond * recordBytes))
+      const seconds = Math.min(longTurnSeconds, secondsMax)
+      longTurns.push(await takeLongTurn(target, own, perSecond, seconds))
     }
     const senderPairs: SenderPair[] = []
     for (const [load, share, turns, pairs] of [
@@ -210,6 +215,7 @@ async function takeLongTurn(
   // A command takes at most one full backup an hour, so a new command with a new prefix takes it instead.
   const finish = async (): Promise<void> => {
     await backup.kill()
+    await to.store.removeAll()
     const other = { ...to, prefix: `${to.prefix}-full` }
     const second = await RunningBackup.start(target.cluster, other)
     await second.kill()
