@@ -1,5 +1,5 @@
 // Selects the fastest build of CRC-32C that the processor can run. A node computes the checksum of every byte that it
-// receives or reads from its disk, and a continuous backup that of every byte that it copies.
+// receives or reads from its disk. A continuous backup does so for every byte that it copies.
 //
 // `crc32-sse42` is version 1.10.7 of @node-rs/crc32, the last one that was compiled for SSE 4.2. It is about three times as
 // fast as later versions, but loading it kills the process on a processor without those instructions.

@@ -88,13 +88,13 @@ describe('idle partitions', () => {
     expect(received.calls).toHaveLength(0)
   })
 
-  test('stay at rest during the cut of a backup, except for a few on each node', () => {
+  test('stay at rest during the cut of a backup, except for one on each node', () => {
     const { cluster, client } = resting(150)
     const received = vi.spyOn(PartitionActor.prototype, 'receive').mock
     expect(client.call('backup-cut', undefined).topics[1]).toHaveLength(1 + 2 * 150)
     cluster.pass(10_000)
-    // Each node confirms eight leaders at a time, and each of them has three replicas.
-    expect(new Set(received.contexts).size).toBeLessThanOrEqual(3 * 8 * 3)
+    // One leader on each node asks its quorum, and each of them has three replicas.
+    expect(new Set(received.contexts).size).toBeLessThanOrEqual(3 * 3)
   })
 
   test('outside a page of the list are reported only by their leaders, unless they have none', () => {

@@ -59,9 +59,16 @@ test('thousands of leaders ask their quorums a few at a time, and get the time t
   expect(cut(5000, () => 5)).toEqual({ asked: 5000, askingMax: 8, unconfirmed: 0 })
 })
 
-test('a busy node with 1,700 leaders lets no more of them ask at a time', () => {
-  expect(cut(1700, () => 15)).toEqual({ asked: 1700, askingMax: 8, unconfirmed: 0 })
-})
+test.each([
+  [1700, 15],
+  [1700, 18],
+  [100, 70],
+])(
+  '%i leaders with answers after %i ms are fast enough with eight at a time',
+  (count, answerMs) => {
+    expect(cut(count, () => answerMs)).toEqual({ asked: count, askingMax: 8, unconfirmed: 0 })
+  },
+)
 
 test.each([25, 45, 70, 99, 150, 300])(
   'leaders whose quorums answer after %i ms are all confirmed',

@@ -1,6 +1,6 @@
 // `backup-cut` finds one instant for a backup, and the index at which every partition stood then. This node asks the
-// other nodes to pause their leaders. When they have answered, it pauses its own, and resumes all nodes at once. At that
-// instant all leaders were paused together, so their applied entries contain no effect without its cause.
+// other nodes to pause their leaders. When they have answered, it pauses its own. All leaders are paused at that instant,
+// so their applied entries contain no effect without its cause. It then immediately resumes every node.
 //
 // A leader's index counts only if its pause covered that instant, and a quorum has confirmed its term afterwards. A
 // node that is down or slow is therefore no obstacle, as long as it leads no partition. The metadata is read last, so

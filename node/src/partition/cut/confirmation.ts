@@ -1,4 +1,4 @@
-// Has a quorum confirm each leader of this node after the pause of a backup. One leader asks its own quorum first.
+// Checks that each leader of this node still had its quorum after the pause of a backup. One leader asks its quorum first.
 // Meanwhile the peers answer a node heartbeat, which usually confirms all other leaders without a message of their own.
 
 import type { Host } from '@quorate/actors'
@@ -17,7 +17,7 @@ export interface PausedLeader {
  * The number of leaders that ask their quorums at a time, once the first has got its answer. If thousands asked at once,
  * sends and heartbeats would wait for all of their messages.
  */
-const askingMax = 8
+const usualAsking = 8
 /**
  * The interval at which a node checks its pace. If it would miss its deadline, because the network is slow or some leaders
  * have no quorum, twice as many leaders may ask at a time, but at most `growthMax` more.
@@ -30,12 +30,13 @@ export class Confirmation {
   readonly #host: Pick<Host, 'setTimer'>
   readonly #leaders: readonly PausedLeader[]
   readonly #sequence: number
-  /** It is undefined once it has been called. */
+  /** The callback for the end of the confirmation. It is undefined once it has been called. */
   #done: (() => void) | undefined
   /** The position in `#leaders` of the first leader that has not been visited. */
   #next = 0
   /** The number of leaders that are waiting for their quorums. Invariant: it is at most `#allowed`. */
   #asking = 0
+  /** The number of leaders that may ask at a time. It is 1 until the first answer or the first check of the pace. */
   #allowed = 1
   #isVisiting = false
 
@@ -83,7 +84,7 @@ export class Confirmation {
     paused.leader.askQuorum(term, (isConfirmed) => {
       paused.isConfirmed = isConfirmed
       this.#asking -= 1
-      this.#allowed = Math.max(this.#allowed, askingMax)
+      this.#allowed = Math.max(this.#allowed, usualAsking)
       this.#visitMore()
     })
   }
@@ -91,11 +92,13 @@ export class Confirmation {
   #checkPaceLater(checksLeft: number): void {
     if (!this.#hasUnvisited) return
     const answeredBefore = this.#next - this.#asking
+    // An interval that begins with a single leader asking says nothing about the later pace.
+    const canGrow = this.#allowed >= usualAsking
     this.#host.setTimer(() => {
       const answered = this.#next - this.#asking
       const isLate = (answered - answeredBefore) * checksLeft < this.#leaders.length - answered
-      this.#allowed = Math.max(this.#allowed, askingMax)
-      if (isLate) this.#allowed += Math.min(this.#allowed, growthMax)
+      this.#allowed = Math.max(this.#allowed, usualAsking)
+      if (isLate && canGrow) this.#allowed += Math.min(this.#allowed, growthMax)
       this.#visitMore()
       this.#checkPaceLater(checksLeft - 1)
     }, paceCheckMs)

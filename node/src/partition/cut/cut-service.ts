@@ -1,7 +1,7 @@
 // Pauses one partition leader for the cut of a backup. A paused leader goes on appending, replicating and committing,
 // but applies nothing. Everything that a partition shows to others follows from applied entries: acknowledgements,
 // fetches, deliveries and the messages of transactions. So no entry after the reported index can have an effect during
-// the pause, unless another replica has become the leader, which the confirmation rules out.
+// the pause, unless another replica has become the leader, which confirmation.ts rules out.
 
 import type { ShardId } from '../../storage/log/log-entry.ts'
 import type { LeaderContext, LeaderService } from '../service/leader-service.ts'
