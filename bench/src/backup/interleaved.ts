@@ -6,7 +6,6 @@
 // measured, because the entries would leave the nodes' memory, and the command would then have them read from disk.
 import { randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { signalAll } from '../process-usage.ts'
 import type { ReportTable } from '../report.ts'
 import {
   median,
@@ -59,16 +58,20 @@ export async function interleavedWindows(
   const backup = await RunningBackup.start(target.cluster, to, remote?.environment)
   const sideProgram = remote ?? (await startDiscarding(to))
   const pids = [backup.pid, to.store.pid, ...sideProgram.pids]
+  // `signalAll` would search for child processes, which blocks the producer for longer than a read of the backup does.
+  const signal = (name: 'SIGSTOP' | 'SIGCONT'): void => {
+    for (const pid of pids) process.kill(pid, name)
+  }
   const paused = newHistogram()
   const halves = [newHistogram(), newHistogram()]
   let half: (typeof halves)[number] | undefined
   const alternate = async (): Promise<void> => {
     for (const endMs = performance.now() + windowMs; performance.now() < endMs;) {
-      signalAll(pids, 'SIGSTOP')
+      signal('SIGSTOP')
       await sleep(recoveryMs)
       for (half of halves) await sleep((pauseMs - recoveryMs) / 2)
       half = undefined
-      if (kind !== 'control') signalAll(pids, 'SIGCONT')
+      signal(kind === 'control' ? 'SIGSTOP' : 'SIGCONT')
       await sleep(randomInt(runningMs.least, runningMs.most))
     }
   }
@@ -86,7 +89,7 @@ export async function interleavedWindows(
         windows.push({ name, all, pausedP50Ms: percentiles(paused).p50Ms, halvesP50Ms, ...age })
       }
     } finally {
-      signalAll(pids, 'SIGCONT')
+      signal('SIGCONT')
     }
     // A warning would mean that the command has not done its usual work.
     if (kind !== 'control' && backup.log.includes('warning')) throw new Error(backup.log)
