@@ -41,7 +41,7 @@ const usage = `npm run bench -- WHAT [options]
                 kafka: any of records and transactions (default all)
                 cost: any of 200, 1000, load and drain (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
-                backup: any of load, continuous, shared-cores, interleaved, baseline and size (default all)
+                backup: any of load, continuous, ages, shared-cores, interleaved, baseline and size (default all)
   --warm-up N   peers and cost: seconds of the workload that end each warm-up (default 10)
                 kafka: the least number of seconds for which each system warms up (default 30)
                 backup: seconds of sends before the first round (default 10)

@@ -1,11 +1,14 @@
-// The backup benchmark. Its part `load` measures what a backup costs producers, `continuous` measures a continuous backup
-// to a bucket, `shared-cores` does so with the command on the nodes' cores, `interleaved` measures its effect on the median
-// send more precisely, `baseline` replaces the command with its baseline program, and `size` measures the rates and the
-// memory of the commands.
+// The backup benchmark, which has these parts:
+//
+// - `load` measures what a single backup costs producers, and `size` the rates and the memory of the commands.
+// - `continuous` measures what a continuous backup to a bucket costs producers, and `shared-cores` does so with the command
+//   on the nodes' cores. `baseline` replaces the command with its baseline program.
+// - `interleaved` measures the effect of a continuous backup on the median send more precisely.
+// - `ages` measures the age of the newest restore point, the number of uploads and the command's memory.
 import { chosen } from '../chosen.ts'
 import type { BenchmarkResult } from '../report.ts'
 import { backupAtSize } from './at-size.ts'
-import { backupBaseline, continuousBackup, interleavedBackup } from './continuous.ts'
+import { backupBaseline, continuousBackup, interleavedBackup, pointAges } from './continuous.ts'
 import { backupUnderLoad } from './under-load.ts'
 
 export interface BackupOptions {
@@ -27,6 +30,7 @@ export async function backup(options: BackupOptions): Promise<BenchmarkResult> {
   const parts = {
     load: () => backupUnderLoad({ ...options, storedBytes }),
     continuous: () => continuousBackup(options),
+    ages: () => pointAges(options),
     'shared-cores': () =>
       continuousBackup({ ...options, sharesCores: true }).then(({ tables, raw }) => ({
         tables,

@@ -43,7 +43,7 @@ export interface ContinuousBenchOptions {
   readonly rounds: number
   readonly warmUpSeconds: number
   readonly sharesCores?: boolean
-  /** The default is five minutes. A turn ends earlier when it has sent `longTurnBytesMax`. */
+  /** The default is 90 s at a tenth of the highest rate, and 300 s at half of it. No turn sends more than `longTurnBytesMax`. */
   readonly longTurnSeconds?: number | undefined
   /** The number of pairs in each turn below the highest rate. The default is 8. */
   readonly pairsPerTurn?: number | undefined
@@ -74,16 +74,8 @@ interface ContinuousSetup {
 }
 
 export function continuousBackup(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
-  const { rounds, longTurnSeconds = 300, pairsPerTurn = 8 } = options
+  const { rounds, pairsPerTurn = 8 } = options
   return withSetup(options, async ({ target, to, highest }) => {
-    const longTurns: LongTurn[] = []
-    for (const divisor of [10, 2]) {
-      const own = { ...to, prefix: `long-${divisor}` }
-      const perSecond = (await highest()) / divisor
-      const secondsMax = Math.floor(longTurnBytesMax / (perSecond * recordBytes))
-      const seconds = Math.min(longTurnSeconds, secondsMax)
-      longTurns.push(await takeLongTurn(target, own, perSecond, seconds))
-    }
     const senderPairs: SenderPair[] = []
     for (const [load, share, turns, pairs] of [
       ['As fast as possible', unpaced, 1, 4],
@@ -94,8 +86,15 @@ export function continuousBackup(options: ContinuousBenchOptions): Promise<Bench
         backupPairs(target, to, share === unpaced ? unpaced : share * (await highest()), pairs)
       senderPairs.push(...(await pairsOfTurns(load, turns, takeTurn)))
     }
-    const tables = [longTurnTable(longTurns, partitions), senderTable(senderPairs)]
-    return { tables, raw: { longTurns, senderPairs } }
+    return { tables: [senderTable(senderPairs)], raw: { senderPairs } }
+  })
+}
+
+/** Measures the age of the newest restore point, the uploads and the memory, in two long turns. */
+export function pointAges(options: ContinuousBenchOptions): Promise<BenchmarkResult> {
+  return withSetup(options, async (setup) => {
+    const longTurns = await takeLongTurns(setup, options)
+    return { tables: [longTurnTable(longTurns, partitions)], raw: { longTurns } }
   })
 }
 
@@ -190,6 +189,24 @@ async function pairsOfTurns(
     all.push(...pairs.map((pair) => ({ load, ...pair })))
   }
   return all
+}
+
+async function takeLongTurns(
+  { target, to, highest }: ContinuousSetup,
+  { longTurnSeconds }: ContinuousBenchOptions,
+): Promise<LongTurn[]> {
+  const longTurns: LongTurn[] = []
+  for (const [divisor, usualSeconds] of [
+    [10, 90],
+    [2, 300],
+  ] as const) {
+    const own = { ...to, prefix: `long-${divisor}` }
+    const perSecond = (await highest()) / divisor
+    const secondsMax = Math.floor(longTurnBytesMax / (perSecond * recordBytes))
+    const seconds = Math.min(longTurnSeconds ?? usualSeconds, secondsMax)
+    longTurns.push(await takeLongTurn(target, own, perSecond, seconds))
+  }
+  return longTurns
 }
 
 async function takeLongTurn(

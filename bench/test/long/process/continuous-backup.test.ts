@@ -4,6 +4,7 @@ import {
   backupBaseline,
   continuousBackup,
   interleavedBackup,
+  pointAges,
 } from '../../../src/backup/continuous.ts'
 import type { LongTurn, SenderPair } from '../../../src/backup/continuous-tables.ts'
 import type { InterleavedWindow } from '../../../src/backup/interleaved.ts'
@@ -12,7 +13,7 @@ test.skipIf(!areS3ServersInstalled())(
   'the benchmark of a continuous backup sees its restore points, and no send fails',
   async () => {
     const lengths = { rounds: 1, warmUpSeconds: 1, longTurnSeconds: 25, pairsPerTurn: 2 }
-    const { raw } = await continuousBackup(lengths)
+    const raw = { ...(await pointAges(lengths)).raw, ...(await continuousBackup(lengths)).raw }
     const { longTurns, senderPairs } = raw as { longTurns: LongTurn[]; senderPairs: SenderPair[] }
     for (const { objectTimesMs, peakBytes, fullBackup } of longTurns) {
       expect(objectTimesMs.length).toBeGreaterThan(0)
