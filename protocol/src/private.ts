@@ -40,6 +40,17 @@ export {
   unhandledCounts,
 } from './bodies/group-bodies.ts'
 export { inFlightRecord, memberDescription, refusedSendsStep } from './bodies/member-bodies.ts'
+export {
+  changedQuota,
+  type Quota,
+  type QuotaChange,
+  type QuotaName,
+  quota,
+  quotaChange,
+  quotaLimit,
+  quotaNames,
+  quotaRateMin,
+} from './bodies/quota-bodies.ts'
 export { type ReceivedMessage, receivedMessage } from './bodies/receive-bodies.ts'
 export {
   duration,

@@ -9,6 +9,12 @@ import type { EventLog } from '../observe/log.ts'
 type SummedEvent = 'audit.login' | 'audit.login-failed' | 'audit.refused'
 type Fields = Readonly<Record<string, string | undefined>>
 
+/** Why a token or a certificate was not accepted. It has a `subject` only if its signature was valid. */
+export interface LoginCause {
+  readonly reason: string
+  readonly subject?: string | undefined
+}
+
 /** One changed value in an audit record, such as a group's offset in the partition `name`, with its old and new value. */
 interface ValueChange {
   readonly name: string
@@ -59,9 +65,16 @@ export class Audit {
   }
 
   /** `user` must be the name of an existing user. An unknown name may be a mistyped password, and is never logged. */
-  loginFailed(actor: AuditActor, user: string | undefined, outcome: string): void {
+  loginFailed(
+    actor: AuditActor,
+    user: string | undefined,
+    outcome: string,
+    cause?: LoginCause,
+  ): void {
+    const subject = cause?.subject?.slice(0, resourceLengthMax)
+    const details = { ...(subject && { subject }), ...(cause && { reason: cause.reason }) }
     this.lastRefusalMs = this.#host.monotonicMs()
-    this.#sum('audit.login-failed', { ...fieldsOf(actor), user, outcome })
+    this.#sum('audit.login-failed', { ...fieldsOf(actor), user, ...details, outcome })
   }
 
   /** Records a missing right. `isEnforced` is false if the request is served anyway, because the cluster is open. */
@@ -167,5 +180,11 @@ export class Audit {
 
 /** The port is left out, because it differs for each connection of the same program. */
 function fieldsOf({ login, peer, door }: AuditActor): Fields {
-  return { user: login?.user, address: peer.replace(/:\d+$/, ''), door }
+  const subject = login?.subject?.slice(0, resourceLengthMax)
+  return {
+    user: login?.user,
+    ...(subject && { subject }),
+    address: peer.replace(/:\d+$/, ''),
+    door,
+  }
 }

@@ -1,11 +1,23 @@
 // Authenticates the clients of all doors of a node, and audits the results. Tokens, NKeys and generated passwords cannot be
 // guessed, so they are checked at once, and no flood of wrong passwords delays them. All other passwords go to
-// passwords.ts. SCRAM proofs are checked at once too, but share the throttle of passwords.
+// passwords.ts. SCRAM proofs are checked at once too, but share the throttle of passwords. Client certificates have been
+// verified by TLS, and the tokens of an OpenID Connect issuer go to a `TokenVerifier`.
 
 import type { Host } from '@quorate/actors'
 import { ownerName } from '@quorate/protocol/private'
 import type { Caller, Login } from '../api/caller.ts'
+import type { ClientCertificate } from '../api/client-certificate.ts'
 import { sourceOf } from '../scheduling/fair-queue.ts'
+import type { LoginCause } from './audit.ts'
+import {
+  credentialKey,
+  isWebToken,
+  type LoginIndex,
+  loginByCertificate,
+  loginByToken,
+  type TokenResult,
+  type TokenVerifier,
+} from './external-identity.ts'
 import type { Guard } from './guard.ts'
 import { Handshakes } from './handshakes.ts'
 import { type ClusterSecrets, verifyOwnerProof } from './owner.ts'
@@ -15,7 +27,7 @@ import { type ScramChallenge, type ScramHash, scramChallenge, verifyScramProof }
 import type { AccessTable, User } from './table.ts'
 import { equalSecrets, isNkeySignature, signClaims, tokenVerifier } from './verifiers.ts'
 
-/** What a client presents in order to log in. The `password` of a user may also be that user's token. */
+/** What a client presents in order to log in. The `password` of a user may also be a token of that user. */
 export type Credentials =
   | { readonly user: string; readonly password: string }
   | { readonly token: string }
@@ -26,6 +38,8 @@ export interface Authentication {
   readonly login: Login
   /** The user as it was when the login was last found valid. */
   user: User
+  /** The wall-clock time at which the login ends, if it was made with a token of the issuer. */
+  readonly expiresMs?: number
   /** For the owner, the cluster secret that it proved and the node's own proof. */
   readonly owner?: { readonly secret: string; readonly proof: string }
 }
@@ -38,11 +52,15 @@ export interface Authentication {
  */
 export type LoginResult = Authentication | 'anonymous' | 'refused' | 'unchecked'
 
-export type Origin = Pick<Caller, 'door' | 'peer'>
+export interface Origin extends Pick<Caller, 'door' | 'peer'> {
+  /** The certificate of the TLS handshake. It logs the client in, unless the client presents other credentials. */
+  readonly certificate?: ClientCertificate | undefined
+}
 
 export interface LoginsOptions extends Pick<PasswordDependencies, 'nonce' | 'hashPassword'> {
   readonly guard: Guard
-  readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'nextTurn'>
+  readonly host: Pick<Host, 'monotonicMs' | 'wallMs' | 'setTimer' | 'nextTurn'>
+  readonly tokenVerifier?: TokenVerifier | undefined
   /** Without secrets, the owner cannot log in. */
   readonly secrets?: ClusterSecrets
 }
@@ -53,10 +71,13 @@ export class Logins {
   readonly #secrets: ClusterSecrets | undefined
   readonly #passwords: Passwords
   readonly #nonce: () => string
-  /** For each table, the logins by the hash of their token or by their public NKey. */
-  readonly #indexes = new WeakMap<AccessTable, Map<string, Login>>()
+  readonly #host: LoginsOptions['host']
+  readonly #tokenVerifier: TokenVerifier | undefined
+  readonly #indexes = new WeakMap<AccessTable, LoginIndex>()
 
-  constructor({ guard, host, secrets, nonce, hashPassword }: LoginsOptions) {
+  constructor({ guard, host, secrets, nonce, hashPassword, tokenVerifier }: LoginsOptions) {
+    this.#host = host
+    this.#tokenVerifier = tokenVerifier
     this.#guard = guard
     this.#secrets = secrets
     this.#nonce = nonce
@@ -65,13 +86,18 @@ export class Logins {
     this.#passwords = new Passwords({ current: guard.current, monotonicMs, nonce, hashPassword })
   }
 
+  /** True if the node trusts an OpenID Connect issuer. A door must then have room for `tokenLengthMax` before the login. */
+  get acceptsIssuedTokens(): boolean {
+    return this.#tokenVerifier !== undefined
+  }
+
   get knowsOwner(): boolean {
     return this.#secrets !== undefined
   }
 
   /**
    * Authenticates a client that presents `credentials`, or nothing. Calls `done` once, and before it returns unless a password must
-   * be hashed. Returns a function that cancels the check, after which `done` is not called.
+   * be hashed or a token's signature must be verified. Returns a function that cancels the check, after which `done` is not called.
    */
   authenticate(
     credentials: Credentials | undefined,
@@ -81,8 +107,12 @@ export class Logins {
     const { mode, table } = this.#guard.current
     if (table === undefined) done('unchecked')
     else if (mode === 'open') done('anonymous')
-    else if (credentials === undefined) done(this.#conclude('wrong', origin))
+    else if (credentials === undefined) done(this.#byCertificate(table, origin))
+    else if ('token' in credentials && isWebToken(credentials.token))
+      return this.#checkToken(credentials.token, undefined, origin, done)
     else if (!('user' in credentials)) done(this.#conclude(this.#byKey(table, credentials), origin))
+    else if (isWebToken(credentials.password) && this.#logsInByClaim(table, credentials.user))
+      return this.#checkToken(credentials.password, credentials.user, origin, done)
     else {
       const login = byRandomSecret(table.users.get(credentials.user), credentials.password)
       if (login === undefined)
@@ -90,6 +120,56 @@ export class Logins {
       done(this.#conclude(login, origin))
     }
     return () => {}
+  }
+
+  #logsInByClaim(table: AccessTable, name: string): boolean {
+    return (
+      table.users.get(name)?.credentials.some(({ verifier }) => verifier.kind === 'oidc') === true
+    )
+  }
+
+  #byCertificate(table: AccessTable, origin: Origin): LoginResult {
+    const { certificate } = origin
+    if (certificate === undefined) return this.#conclude('wrong', origin)
+    const subject = certificate.uris[0] ?? certificate.subjects[0] ?? certificate.dnsNames[0]
+    const login = loginByCertificate(this.#indexOf(table), certificate)
+    const reason = certificate.problem ?? 'no user has a name of this certificate'
+    return this.#conclude(
+      login ? { ...login, ...(subject && { subject }) } : { reason, subject },
+      origin,
+    )
+  }
+
+  /** Checks a token of the issuer. If the client has given a `name`, the token must match that user. */
+  #checkToken(
+    token: string,
+    name: string | undefined,
+    origin: Origin,
+    done: (result: LoginResult) => void,
+  ): () => void {
+    let isPending = true
+    const conclude = (result: TokenResult): void => {
+      if (isPending) done(this.#concludeToken(result, name, origin))
+    }
+    if (this.#tokenVerifier === undefined) conclude({ refused: 'the node has no --oidc-issuer' })
+    else this.#tokenVerifier.verify(token, sourceOf(origin.peer), conclude)
+    return () => {
+      isPending = false
+    }
+  }
+
+  /** Uses the current table, because it may have changed while the token was verified. */
+  #concludeToken(result: TokenResult, name: string | undefined, origin: Origin): LoginResult {
+    const { table } = this.#guard.current
+    if (result === 'unchecked' || table === undefined) return this.#conclude('busy', origin, name)
+    if ('refused' in result) return this.#conclude({ reason: result.refused }, origin, name)
+    const { subject, expiresMs } = result
+    if (expiresMs <= this.#host.wallMs())
+      return this.#conclude({ reason: 'the token has expired', subject }, origin, name)
+    const login = loginByToken(this.#indexOf(table), result, name)
+    const cause = { reason: 'no user has a claim of this token', subject }
+    const concluded = this.#conclude(login ? { ...login, subject } : cause, origin, name)
+    return typeof concluded === 'string' ? concluded : { ...concluded, expiresMs }
   }
 
   /** Returns a function that cancels the check. A cancelled check is audited too, because it may have been a guess. */
@@ -173,7 +253,12 @@ export class Logins {
     return { login, user, owner }
   }
 
-  /** Returns false if the credential is gone, or if the user has lost a grant or its role since the last call. */
+  /** Returns the time until the login's token expires, which is 0 or less if it has, and `Infinity` for other logins. */
+  remainingMs({ expiresMs }: Pick<Authentication, 'expiresMs'>): number {
+    return expiresMs === undefined ? Number.POSITIVE_INFINITY : expiresMs - this.#host.wallMs()
+  }
+
+  /** Returns false if the credential is gone, or if the user has lost a grant or its role since the last call. It does not look at `remainingMs`, because each door ends an expired login in its own way. */
   isStillValid(authentication: Authentication): boolean {
     const { owner, user: before } = authentication
     if (owner !== undefined) return this.#secrets?.accepted().includes(owner.secret) === true
@@ -183,9 +268,14 @@ export class Logins {
     return true
   }
 
-  #byKey(table: AccessTable, credentials: Exclude<Credentials, { user: string }>): Login | 'wrong' {
+  #indexOf(table: AccessTable): LoginIndex {
     const index = this.#indexes.get(table) ?? indexOf(table)
     this.#indexes.set(table, index)
+    return index
+  }
+
+  #byKey(table: AccessTable, credentials: Exclude<Credentials, { user: string }>): Login | 'wrong' {
+    const index = this.#indexOf(table)
     // The time of a lookup reveals at most a part of the token's hash, which does not help to find the token.
     if ('token' in credentials) return index.get(tokenVerifier(credentials.token).sha256) ?? 'wrong'
     const isSigned = isNkeySignature(credentials.nkey, credentials.nonce, credentials.signature)
@@ -194,13 +284,14 @@ export class Logins {
 
   /** Audits a login attempt, and returns its outcome. Unless `isEnforced` is true, a failed login is anonymous. */
   #conclude(
-    result: PasswordResult | 'abandoned',
+    result: PasswordResult | 'abandoned' | LoginCause,
     origin: Origin,
     name?: string,
     isEnforced = this.#guard.current.mode === 'locked',
   ): LoginResult {
     const { audit, current } = this.#guard
-    const login = typeof result === 'string' ? undefined : result
+    const cause = typeof result !== 'string' && 'reason' in result ? result : undefined
+    const login = typeof result !== 'string' && 'user' in result ? result : undefined
     const user = this.#guard.userOf({ login })
     if (login !== undefined && user !== undefined) {
       audit.login({ ...origin, login })
@@ -209,7 +300,7 @@ export class Logins {
     const known = name !== undefined && current.table?.users.has(name) ? name : undefined
     const isUnchecked = result === 'throttled' || result === 'busy' || result === 'abandoned'
     const refusal = isEnforced ? 'refused' : 'would-be-refused'
-    audit.loginFailed({ ...origin, login: undefined }, known, isUnchecked ? result : refusal)
+    audit.loginFailed({ ...origin, login: undefined }, known, isUnchecked ? result : refusal, cause)
     if (!isEnforced) return 'anonymous'
     return isUnchecked ? 'unchecked' : 'refused'
   }
@@ -219,7 +310,7 @@ export class Logins {
 function byRandomSecret(user: User | undefined, secret: string): Login | undefined {
   const { sha256 } = tokenVerifier(secret)
   const found = user?.credentials.find(({ verifier }) => {
-    if (verifier.kind === 'nkey') return false
+    if (verifier.kind !== 'token' && verifier.kind !== 'password') return false
     return equalSecrets(
       sha256,
       verifier.kind === 'token' ? verifier.sha256 : (verifier.digest ?? ''),
@@ -228,13 +319,12 @@ function byRandomSecret(user: User | undefined, secret: string): Login | undefin
   return user && found && { user: user.name, credential: found.id }
 }
 
-function indexOf(table: AccessTable): Map<string, Login> {
+function indexOf(table: AccessTable): LoginIndex {
   const index = new Map<string, Login>()
   for (const { name, credentials } of table.users.values()) {
     for (const { id, verifier } of credentials) {
-      if (verifier.kind === 'password') continue
-      const key = verifier.kind === 'token' ? verifier.sha256 : verifier.publicKey
-      if (!index.has(key)) index.set(key, { user: name, credential: id })
+      const key = credentialKey(verifier)
+      if (key !== undefined && !index.has(key)) index.set(key, { user: name, credential: id })
     }
   }
   return index

@@ -3,6 +3,7 @@
 
 import {
   grant,
+  quota,
   roles,
   type Schema,
   s,
@@ -18,20 +19,23 @@ const userSchema: Schema<User> = s.strict({
   role: s.optional(s.oneOf(...roles)),
   grants: s.list(s.verbatim(grant)),
   credentials: s.list(s.strict({ id: s.integer, verifier: s.verbatim(verifier) })),
+  quota: s.optional(s.verbatim(quota)),
 })
 
 export const storedTableSchema = s.strict({
   index: s.count,
   locked: s.flag,
   users: s.list(userSchema),
+  defaultQuota: s.optional(s.verbatim(quota)),
 })
 export interface StoredTable extends ValueOf<typeof storedTableSchema> {}
 
 /** Returns the table with its users sorted by name. */
-export function toStored({ index, locked, users }: AccessTable): StoredTable {
-  return { index, locked, users: [...users.values()].sort((a, b) => (a.name < b.name ? -1 : 1)) }
+export function toStored({ index, locked, users, defaultQuota }: AccessTable): StoredTable {
+  const sorted = [...users.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+  return { index, locked, users: sorted, ...(defaultQuota && { defaultQuota }) }
 }
 
-export function fromStored({ index, locked, users }: StoredTable): AccessTable {
-  return { index, locked, users: new Map(users.map((user) => [user.name, user])) }
+export function fromStored({ users, ...rest }: StoredTable): AccessTable {
+  return { ...rest, users: new Map(users.map((user) => [user.name, user])) }
 }

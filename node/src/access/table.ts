@@ -1,7 +1,7 @@
 // Defines the access table, which holds the users and says whether the cluster is locked. Logins and rights
 // are checked against a node's own copy of it, so they need no quorum.
 
-import type { Grant, RoleName, Verifier } from '@quorate/protocol/private'
+import type { Grant, Quota, RoleName, Verifier } from '@quorate/protocol/private'
 
 export interface Credential {
   /** The metadata index of the entry that added the credential. It is never reused, even by another user. */
@@ -16,6 +16,8 @@ export interface User {
   readonly grants: readonly Grant[]
   /** Holds one credential, or two during a rotation, oldest first. */
   readonly credentials: readonly Credential[]
+  /** The limits that are set for this user. The others follow the table's `defaultQuota`. */
+  readonly quota?: Quota
 }
 
 export interface AccessTable {
@@ -23,6 +25,7 @@ export interface AccessTable {
   readonly index: number
   readonly locked: boolean
   readonly users: ReadonlyMap<string, User>
+  readonly defaultQuota?: Quota | undefined
 }
 
 export const openTable: AccessTable = { index: 0, locked: false, users: new Map() }

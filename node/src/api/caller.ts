@@ -12,11 +12,13 @@ export interface Login {
   readonly user: string
   /** The id of the credential that was used, or 0 for the owner. The login ends when that credential is removed. */
   readonly credential: number
+  /** The subject of the token or the certificate with which the client has logged in, for the audit log. */
+  readonly subject?: string
 }
 
 /** Says who has asked for something, as the audit log shows it. */
 export type AuditActor = Pick<Caller, 'door' | 'peer'> & {
-  readonly login: Pick<Login, 'user'> | undefined
+  readonly login: Pick<Login, 'user' | 'subject'> | undefined
 }
 
 export interface Caller {

@@ -5,6 +5,7 @@
 import { type ActorRef, ActorSystem, noProbe } from '@quorate/actors'
 import type { Guard } from '../access/guard.ts'
 import { Logins } from '../access/logins.ts'
+import { Quotas } from '../access/quotas.ts'
 import type { NodeEnvironment, NodeOptions } from '../config/node-environment.ts'
 import { CoreRouter } from '../core-messaging/router.ts'
 import { guardedHost, Later, type LaterMessage } from '../duties/later.ts'
@@ -77,6 +78,7 @@ export class AssembledParts implements NodeParts {
   readonly directory = new PartitionDirectory()
   readonly guard: Guard
   readonly logins: Logins
+  readonly quotas: Quotas
   readonly shares: TimeShares
   readonly secrets: NodeSecrets
   readonly access: NodeAccess
@@ -135,6 +137,7 @@ export class AssembledParts implements NodeParts {
     this.guard = this.access.guard
     this.secrets = new NodeSecrets(this)
     this.logins = this.#createLogins()
+    this.quotas = new Quotas(this.guard.current, host)
     this.shares = new TimeShares(host)
     this.members = this.#createMembers()
     this.givenUp = this.#createGivenUp()
@@ -176,8 +179,15 @@ export class AssembledParts implements NodeParts {
   }
 
   #createLogins(): Logins {
-    const { host, nonce, hashPassword } = this.environment
-    return new Logins({ guard: this.guard, secrets: this.secrets, host, nonce, hashPassword })
+    const { host, nonce, hashPassword, tokenVerifier } = this.environment
+    return new Logins({
+      guard: this.guard,
+      secrets: this.secrets,
+      host,
+      nonce,
+      hashPassword,
+      tokenVerifier,
+    })
   }
 
   #createMemory(): NodeMemory {

@@ -34,6 +34,7 @@ export function createContext(parts: NodeParts, peers: Peers): NodeContext {
     cluster: clusterViewOf(parts),
     plan: publicPlanOf(parts.opened.identity.plan),
     guard: parts.guard,
+    quotas: parts.quotas,
     log: environment.log,
     shares: parts.shares,
     reports,

@@ -10,7 +10,16 @@ import { kafkaLevel } from '../limits/level.ts'
 
 type DoorParts = Pick<
   NodeParts,
-  'options' | 'environment' | 'open' | 'guard' | 'logins' | 'shares' | 'level' | 'health' | 'shared'
+  | 'options'
+  | 'environment'
+  | 'open'
+  | 'guard'
+  | 'logins'
+  | 'quotas'
+  | 'shares'
+  | 'level'
+  | 'health'
+  | 'shared'
 >
 
 /** Returns the door, which does not listen yet, or undefined if the node has no Kafka address. */
@@ -19,7 +28,7 @@ export function createKafkaDoor(
   nextConnectionId: () => number,
   dispatch: DispatchWithHandler,
 ): KafkaDoor | undefined {
-  const { options, environment, open, guard, logins, shares } = parts
+  const { options, environment, open, guard, logins, quotas, shares } = parts
   const { host, log } = environment
   if (options.kafka === undefined) return undefined
   return new KafkaDoor(
@@ -33,6 +42,7 @@ export function createKafkaDoor(
       openSession: kafkaSessions(dispatch, adapters),
       guard,
       logins,
+      quotas,
       shares,
       log,
       certificate: () => environment.certificate?.(),

@@ -146,7 +146,7 @@ export class BrokerNode {
 
   /** What the HTTP API needs from this node. */
   get api(): ApiNode {
-    const { nodeId, guard, logins, shares, secrets, options, opened } = this.#parts
+    const { nodeId, guard, logins, quotas, shares, secrets, options, opened } = this.#parts
     const dispatch: Dispatch = (call) => {
       admit(this.#parts, call)
       this.#dispatch(call)
@@ -155,7 +155,19 @@ export class BrokerNode {
     const { host } = parseAddress(this.#address)
     const { version } = options
     const precheck = createPrecheck(this.#context)
-    return { nodeId, clusterId, host, version, guard, logins, shares, secrets, dispatch, precheck }
+    return {
+      nodeId,
+      clusterId,
+      host,
+      version,
+      guard,
+      logins,
+      quotas,
+      shares,
+      secrets,
+      dispatch,
+      precheck,
+    }
   }
 
   /** Returns the monitoring pages that standard NATS tools request. */
@@ -289,6 +301,7 @@ export class BrokerNode {
         router: parts.router,
         guard: parts.guard,
         logins: parts.logins,
+        quotas: parts.quotas,
         shares: parts.shares,
         certificate: () => environment.certificate?.(),
         api: (request) => handler(request),

@@ -3,6 +3,7 @@
 
 import type { Clock, Host, Probe, Random } from '@quorate/actors'
 import type { ErrorCode } from '@quorate/protocol'
+import type { TokenVerifier } from '../access/external-identity.ts'
 import type { KafkaDoorOptions } from '../doors/kafka/listener.ts'
 import type { WireHandler } from '../doors/nats/wire.ts'
 import type { FabricOptions } from '../fabric/fabric-options.ts'
@@ -37,6 +38,8 @@ export interface NodeEnvironment {
    * node computes the hash synchronously, which suits a simulation.
    */
   hashPassword?(password: string, salt: string, done: (salted: Uint8Array) => void): void
+  /** Checks the tokens of the issuer that `--oidc-issuer` names. Without it, the node accepts no such token. */
+  readonly tokenVerifier?: TokenVerifier | undefined
   /** Decompresses large batches without blocking. Without it, the node decodes every batch at once. */
   readonly inflater?: Inflater
   /** Sets the V8 flags that suit a node with `count` replicas. The node calls it before it starts new replicas. */

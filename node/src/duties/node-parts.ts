@@ -3,6 +3,7 @@
 import type { ActorRef, ActorSystem } from '@quorate/actors'
 import type { Guard } from '../access/guard.ts'
 import type { Logins } from '../access/logins.ts'
+import type { Quotas } from '../access/quotas.ts'
 import type { NodeEnvironment, NodeOptions } from '../config/node-environment.ts'
 import type { CoreRouter } from '../core-messaging/router.ts'
 import type { KafkaDoor } from '../doors/kafka/listener.ts'
@@ -68,6 +69,7 @@ export interface NodeParts {
   readonly directory: PartitionDirectory
   readonly guard: Guard
   readonly logins: Logins
+  readonly quotas: Quotas
   /** The time that clients get, at all doors together. */
   readonly shares: TimeShares
   readonly secrets: NodeSecrets

@@ -76,6 +76,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   Requests between nodes ask for the progress of Kafka transactions, and list the connections of a node.
  *   Kafka groups may use the consumer protocol, which adds three changes and two kinds of row to `$kafka`.
  *   `backup-recent` reads many logs with one request.
+ *   The access table has quotas, with the command `set-default-quota`, and the credentials `certificate` and `oidc`.
  *
  * Topic options name their own levels, in protocol/src/options/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

@@ -3,6 +3,7 @@
 // send only part of a write. Callbacks are always called asynchronously.
 
 import { type Chunks, QuorateError } from '@quorate/protocol'
+import type { ClientCertificate } from '../api/client-certificate.ts'
 
 export interface LinkHandlers {
   /** Delivers incoming bytes. The receiver may keep the chunk, because it is never reused. */
@@ -27,6 +28,8 @@ export interface Certificate {
   readonly chainValidFromMs?: number
   /** The name of the authority that has signed the certificate. */
   readonly issuer?: string
+  /** True if `context` also holds the authorities of `--client-ca`. The node then asks clients for a certificate. */
+  readonly verifiesClients?: boolean
 }
 
 /**
@@ -43,6 +46,8 @@ export interface TlsSession {
   readonly exporter: string
   /** The protocol version, such as `TLSv1.3`. */
   readonly version: string
+  /** The certificate that the client has presented, if the node has asked for one. */
+  readonly clientCertificate?: ClientCertificate | undefined
 }
 
 export interface NetworkLink {

@@ -1,7 +1,8 @@
-// Holds the users and the lock inside the metadata state. It keeps its size and an index of tokens and NKeys up to
+// Holds the users, the default quota and the lock inside the metadata state. It keeps its size and an index of credentials up to
 // date, so the cost of applying a command does not grow with the number of users. execute-access.ts changes it.
 
-import type { Verifier } from '@quorate/protocol/private'
+import type { Quota, Verifier } from '@quorate/protocol/private'
+import { credentialKey } from '../access/external-identity.ts'
 import { type StoredTable, toStored } from '../access/stored-table.ts'
 import type { AccessTable, User } from '../access/table.ts'
 import { jsonBytes } from './group-settings.ts'
@@ -10,8 +11,9 @@ export class AccessState {
   /** The index of the last change. See `AccessTable`. Invariant: it rises with every change. */
   index: number
   locked: boolean
+  defaultQuota: Quota | undefined
   readonly #users = new Map<string, User>()
-  /** Maps the key of each token and NKey (see `keyOf`) to the name of its user. */
+  /** Maps the key of each credential (see `credentialKey`) to the name of its user. */
   readonly #owners = new Map<string, string>()
   #sizeBytes = 0
   #table: AccessTable | undefined
@@ -19,6 +21,7 @@ export class AccessState {
   constructor(stored: StoredTable = { index: 0, locked: false, users: [] }) {
     this.index = stored.index
     this.locked = stored.locked
+    this.defaultQuota = stored.defaultQuota
     for (const user of stored.users) this.put(user)
   }
 
@@ -31,9 +34,10 @@ export class AccessState {
     return this.#sizeBytes
   }
 
-  /** Returns the name of the user who has this token or NKey. A password has no owner. */
+  /** Returns the name of the user who has this credential. A password has no owner. */
   ownerOf(verifier: Verifier): string | undefined {
-    return verifier.kind === 'password' ? undefined : this.#owners.get(keyOf(verifier))
+    const key = credentialKey(verifier)
+    return key === undefined ? undefined : this.#owners.get(key)
   }
 
   put(user: User): void {
@@ -53,8 +57,14 @@ export class AccessState {
 
   /** Returns a copy that later commands do not change. */
   table(): AccessTable {
-    const { index, locked } = this
-    if (this.#table?.index !== index) this.#table = { index, locked, users: new Map(this.#users) }
+    const { index, locked, defaultQuota } = this
+    if (this.#table?.index !== index)
+      this.#table = {
+        index,
+        locked,
+        users: new Map(this.#users),
+        ...(defaultQuota && { defaultQuota }),
+      }
     return this.#table
   }
 
@@ -65,11 +75,5 @@ export class AccessState {
 }
 
 function keysOf({ credentials }: User): string[] {
-  return credentials.flatMap(({ verifier }) =>
-    verifier.kind === 'password' ? [] : [keyOf(verifier)],
-  )
-}
-
-function keyOf(verifier: Exclude<Verifier, { kind: 'password' }>): string {
-  return verifier.kind === 'token' ? verifier.sha256 : verifier.publicKey
+  return credentials.flatMap(({ verifier }) => credentialKey(verifier) ?? [])
 }

@@ -14,6 +14,7 @@ import {
   type AnyFields,
   grant,
   Mismatch,
+  quotaChange,
   readValue,
   roles,
   type Schema,
@@ -317,13 +318,15 @@ const setUser = withKind('set-user', {
   credential: s.optionalOrUndefined(s.verbatim(verifier)),
   finishRotation: s.flag,
   cancelRotation: s.optionalOrUndefined(s.flag),
+  quota: s.optionalOrUndefined(s.verbatim(quotaChange)),
 })
 
-/** The commands that change the access table. They need feature level 6. */
+/** The commands that change the access table. They need feature level 6, and quotas need level 8. */
 export const accessSchemas = [
   setUser,
   withKind('remove-user', { seenIndex, seenLocked, name: userName }),
   withKind('set-lock', { seenIndex, seenLocked, locked: s.flag }),
+  withKind('set-default-quota', { seenIndex, seenLocked, quota: s.verbatim(quotaChange) }),
 ] as const
 
 // ── all commands ───────────────────────────────────────────────────────────────────────────────

@@ -1,7 +1,7 @@
-// Applies the commands that change users and the lock. It checks what depends on the state. The handler has already
+// Applies the commands that change users, quotas and the lock. It checks what depends on the state. The handler has already
 // checked the form of grants and NKeys, because those rules may change between versions, and applying a command must not.
 
-import type { Grant } from '@quorate/protocol/private'
+import { changedQuota, type Grant } from '@quorate/protocol/private'
 import type { Credential, User } from '../access/table.ts'
 import { limits } from '../limits/limits.ts'
 import type { AccessState } from './access-state.ts'
@@ -11,6 +11,7 @@ import { jsonBytes } from './group-settings.ts'
 
 /** The number of a user's grants that a refusal names. Replies are part of the state, so they are kept short. */
 const namedGrantsMax = 10
+const credentialWords: Readonly<Record<string, string>> = { nkey: 'NKey', oidc: 'claim' }
 
 export function executeAccess(
   access: AccessState,
@@ -21,16 +22,20 @@ export function executeAccess(
   const index = Math.max(entry.index, access.index + 1, command.seenIndex + 1)
   if (command.kind === 'set-lock') access.locked = command.locked
   else {
-    const { name } = command
-    const creates = command.kind === 'set-user' && command.create
-    if (access.users.has(name) === creates) {
-      return refused(creates ? 'QUORATE_USER_EXISTS' : 'QUORATE_UNKNOWN_USER', name)
-    }
-    if (command.kind === 'remove-user') access.remove(name)
+    if (command.kind === 'set-default-quota')
+      access.defaultQuota = changedQuota(access.defaultQuota, command.quota)
     else {
-      const user = changedUser(access, command, index)
-      if (typeof user === 'string') return refused('QUORATE_INVALID_ARGUMENT', user)
-      access.put(user)
+      const { name } = command
+      const creates = command.kind === 'set-user' && command.create
+      if (access.users.has(name) === creates) {
+        return refused(creates ? 'QUORATE_USER_EXISTS' : 'QUORATE_UNKNOWN_USER', name)
+      }
+      if (command.kind === 'remove-user') access.remove(name)
+      else {
+        const user = changedUser(access, command, index)
+        if (typeof user === 'string') return refused('QUORATE_INVALID_ARGUMENT', user)
+        access.put(user)
+      }
     }
     // The changed table replaces the newer one on every node, and that must not unlock the cluster.
     if (command.seenIndex > access.index && command.seenLocked === true) access.locked = true
@@ -51,7 +56,14 @@ function changedUser(access: AccessState, command: SetUser, index: number): User
   const credentials = changedCredentials(access, old?.credentials ?? [], command, index)
   if (typeof credentials === 'string') return credentials
   const role = command.role ?? old?.role ?? 'none'
-  const user = { name, ...(role !== 'none' && { role }), grants, credentials }
+  const quota = changedQuota(old?.quota, command.quota)
+  const user = {
+    name,
+    ...(role !== 'none' && { role }),
+    grants,
+    credentials,
+    ...(quota && { quota }),
+  }
   const sizeBytes = access.sizeBytes + jsonBytes(user) - (old === undefined ? 0 : jsonBytes(old))
   if (sizeBytes <= limits.accessBytesMax) return user
   return `all users together would take ${sizeBytes} bytes, but the limit is ${limits.accessBytesMax}; remove users or grants first`
@@ -87,7 +99,7 @@ function changedCredentials(
       return `user ${name} already has two credentials; finish or cancel its rotation first`
     const owner = access.ownerOf(verifier)
     if (owner !== undefined) {
-      return `this ${verifier.kind === 'nkey' ? 'NKey' : 'token'} already belongs to user ${owner}`
+      return `this ${credentialWords[verifier.kind] ?? verifier.kind} already belongs to user ${owner}`
     }
     const first = old[0]?.verifier
     if (

@@ -108,6 +108,7 @@ export function execute(
       return setLevel(state, command)
     case 'set-user':
     case 'remove-user':
+    case 'set-default-quota':
     case 'set-lock':
       return executeAccess(state.access, command, entry)
   }

@@ -177,6 +177,7 @@ export function levelOfRequest(request: MetadataRequest): number {
       return backlogLevel
     case 'set-user':
     case 'remove-user':
+    case 'set-default-quota':
     case 'set-lock':
       return accessLevel
     case 'set-zone':

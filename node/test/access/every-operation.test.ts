@@ -406,6 +406,13 @@ const table: Record<SubjectVerb, Cases> = {
   'user-remove': [
     { needs: ['admin'], run: (by) => by.code('user-remove', { name: rig.addUser([]) }), isChange },
   ],
+  'default-quota': [
+    {
+      needs: ['admin'],
+      run: (by) => by.code('default-quota', { quota: { maxConnections: 'default' } }),
+      isChange,
+    },
+  ],
   'user-list': [
     asks(['admin'], 'user-list'),
     { needs: ['admin'], run: (by) => by.code('user-list', { name: rig.as(['metrics']).name }) },

@@ -10,6 +10,7 @@ import { onTestFinished } from 'vitest'
 import { Audit } from '../../src/access/audit.ts'
 import { Guard } from '../../src/access/guard.ts'
 import { Logins } from '../../src/access/logins.ts'
+import { Quotas } from '../../src/access/quotas.ts'
 import { CurrentAccess, openTable, type User } from '../../src/access/table.ts'
 import { tokenVerifier } from '../../src/access/verifiers.ts'
 import type { ApiCall, Dispatch } from '../../src/api/request.ts'
@@ -64,6 +65,7 @@ export async function openApiDoor({
     ...names,
     guard,
     logins,
+    quotas: new Quotas(guard.current, host),
     shares: new TimeShares(host),
     secrets,
     dispatch,

@@ -14,6 +14,7 @@ import { Audit } from '../../src/access/audit.ts'
 import { Guard } from '../../src/access/guard.ts'
 import { Handshakes } from '../../src/access/handshakes.ts'
 import { Logins } from '../../src/access/logins.ts'
+import { Quotas } from '../../src/access/quotas.ts'
 import { CurrentAccess, type User } from '../../src/access/table.ts'
 import { passwordVerifier, tokenVerifier } from '../../src/access/verifiers.ts'
 import { type HttpDoor, openHttpDoor } from '../../src/doors/http/http.io.ts'
@@ -84,7 +85,8 @@ async function open({
     nats: () => ({ varz: () => ({}), connz: () => ({}) }),
   }
   const shares = new TimeShares(host)
-  const access = () => (isStarting ? undefined : { guard, logins, shares })
+  const quotas = new Quotas(guard.current, host)
+  const access = () => (isStarting ? undefined : { guard, logins, quotas, shares })
   door = await new Promise((resolve, reject) =>
     openHttpDoor(
       {

@@ -14,6 +14,8 @@ import type { NetworkLink } from '../../src/mesh/network.ts'
 import { silentLog } from '../../src/observe/log.ts'
 
 const hostOfNode = {
+  wallMs: () => Date.now(),
+  clearTimer: (handle: unknown) => clearTimeout(handle as NodeJS.Timeout),
   monotonicMs: (): number => Math.floor(performance.now()),
   setTimer: (fire: () => void, delayMs: number): unknown => setTimeout(fire, delayMs).unref(),
   nextTurn: (run: () => void): void => void setImmediate(run),

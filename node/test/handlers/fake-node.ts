@@ -13,6 +13,7 @@ import {
 import { operationOf } from '@quorate/protocol/private'
 import { Audit } from '../../src/access/audit.ts'
 import { Guard } from '../../src/access/guard.ts'
+import { Quotas } from '../../src/access/quotas.ts'
 import { CurrentAccess, openTable } from '../../src/access/table.ts'
 import { ConnectedCaller, type DoorKind } from '../../src/api/caller.ts'
 import type { Respond } from '../../src/api/request.ts'
@@ -143,6 +144,11 @@ export class FakeNode implements NodeContext {
     report: () => ({ savedIndex: 0, anonymousClients: 0, sinceRefusalMs: null }),
   }
   readonly self: string = 'n1'
+  readonly quotas = new Quotas(this.guard.current, {
+    monotonicMs: () => this.monotonicMs(),
+    setTimer: (run, delayMs) => this.after(delayMs, run),
+    clearTimer: () => {},
+  })
   readonly host = this
   readonly cluster = this
   readonly metadataLog = this

@@ -38,6 +38,7 @@ type Unchecked =
   | 'clock'
   | `user-${string}`
   | 'explain'
+  | 'default-quota'
   | 'lock'
   | 'secret'
   | `backup-${'read' | 'recent' | 'cut' | 'done'}`

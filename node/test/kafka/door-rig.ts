@@ -41,7 +41,7 @@ export class DoorRig {
   constructor(mode: GuardedOptions['mode'] = 'open', limits: Partial<KafkaDoorLimits> = {}) {
     this.access = new GuardedDoor({ mode })
     const { context } = this.access.memory.door
-    const { guard, logins, shares, log, certificate } = context
+    const { guard, logins, quotas, shares, log, certificate } = context
     const held = ({ caller, fetchBytesMax }: KafkaExchange, records?: Chunks | null) =>
       resultOf<number>((resume) => {
         const answer = (value = 0) => resume({ value })
@@ -55,7 +55,7 @@ export class DoorRig {
       })
     this.door = new KafkaDoor(
       {
-        ...{ guard, logins, shares, log, certificate },
+        ...{ guard, logins, quotas, shares, log, certificate },
         host: this.access.memory.simulation.host('kafka'),
         taskHost: context,
         nextConnectionId: () => ++this.#connections,

@@ -18,6 +18,7 @@ import {
   type ValueOf,
 } from '../schema/schema.ts'
 import { after, next, option, texts } from './body-fields.ts'
+import { quota, quotaChange } from './quota-bodies.ts'
 
 /** The roles, from the weakest to the strongest. Each includes the rights of those before it. */
 export const roles = ['metrics', 'monitor', 'operator', 'admin'] as const
@@ -62,6 +63,11 @@ export const grant = closed(object<Grant>(grantFields, 'Grant'))
 
 const hex = (bytes: number) =>
   matching(new RegExp(`^[0-9a-f]{${2 * bytes}}$`), `${2 * bytes} hexadecimal digits`)
+const line = (maxLength: number) =>
+  matching(
+    new RegExp(`^[^\\x00-\\x1f\\x7f]{1,${maxLength}}$`),
+    `one line of 1 to ${maxLength} characters`,
+  )
 const scramKeys = (bytes: number) => inline({ storedKey: hex(bytes), serverKey: hex(bytes) })
 
 /** What a node stores in order to check a credential. The secret cannot be computed from it. */
@@ -78,6 +84,18 @@ export const verifier = anyOf(
   }),
   inline({ kind: oneOf('token'), sha256: hex(32) }),
   inline({ kind: oneOf('nkey'), publicKey: matching(/^U[A-Z2-7]{55}$/, 'a public user NKey') }),
+  inline({
+    kind: oneOf('certificate'),
+    /** A URI or DNS name in the client's certificate, or its subject. */
+    id: line(512),
+  }),
+  inline({
+    kind: oneOf('oidc'),
+    /** The name of a claim in the issuer's tokens. Dots lead into a nested claim. */
+    claim: line(256),
+    /** The value that the claim, or one item of it, must have. */
+    value: line(512),
+  }),
 )
 export type Verifier = ValueOf<typeof verifier>
 
@@ -95,6 +113,7 @@ const userSetFields = {
   finishRotation: option,
   /** If true, the newer of the user's two credentials is dropped. */
   cancelRotation: option,
+  quota: optional(quotaChange),
 }
 export interface UserSetRequest extends Shape<typeof userSetFields> {}
 export const userSetRequest = closed(object<UserSetRequest>(userSetFields, 'UserSetRequest'))
@@ -106,7 +125,13 @@ const userFields = {
   role: optional(role),
   grants: list(grant),
   /** The kinds of the user's credentials, oldest first. There are two during a rotation. */
-  credentials: list(oneOf('password', 'token', 'nkey')),
+  credentials: list(oneOf('password', 'token', 'nkey', 'certificate', 'oidc')),
+  /** The ids of the certificates with which the user logs in, if there are any. */
+  certificates: optional(texts),
+  /** The claims with which the user logs in, each as `CLAIM=VALUE`, if there are any. */
+  claims: optional(texts),
+  /** The limits that are set for this user. The others follow the default quota. */
+  quota: optional(quota),
   /** The salt of the user's password, if it has one. A second password must use the same salt. */
   salt: optional(text),
 }
@@ -119,6 +144,8 @@ const changeFields = {
   unconfirmed: texts,
   /** The user after a `user-set`. */
   user: optional(userDescription),
+  /** The default quota after a `default-quota`, if it has any limit. */
+  defaultQuota: optional(quota),
 }
 export interface AccessChange extends Shape<typeof changeFields> {}
 export const accessChange = object<AccessChange>(changeFields, 'AccessChange')
@@ -127,7 +154,7 @@ export const userListRequest = closed(
   inline({ name: optional(userName), after }, 'UserListRequest'),
 )
 export const userListReply = inline(
-  { locked: flag, users: list(userDescription), next },
+  { locked: flag, defaultQuota: optional(quota), users: list(userDescription), next },
   'UserListReply',
 )
 

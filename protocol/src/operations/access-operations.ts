@@ -1,21 +1,31 @@
 // The operations on users, the lock and the cluster secret. They are part of the table in operations.ts.
 import * as access from '../bodies/access-bodies.ts'
-import { nothing, theUser } from './changes.ts'
-import { accessLevel, kafkaLevel } from './feature-levels.ts'
+import { defaultQuotaRequest } from '../bodies/quota-bodies.ts'
+import { nothing, theDefaultQuota, theUser } from './changes.ts'
+import { accessLevel, kafkaLevel, sizeLevel } from './feature-levels.ts'
 import { operation } from './operation.ts'
 import { admin } from './rights.ts'
 
+function userSetLevel({
+  grant = [],
+  revoke = [],
+  credential,
+  quota,
+}: access.UserSetRequest): number {
+  if (quota !== undefined || credential?.kind === 'certificate' || credential?.kind === 'oidc')
+    return sizeLevel
+  const isForKafka = [...grant, ...revoke].some(({ right }) => right === 'transactional-id')
+  return isForKafka ? kafkaLevel : accessLevel
+}
+
 export const accessOperations = {
   'user-set': operation({
-    meaning: 'Creates a user, or changes its role, grants or credentials.',
+    meaning: 'Creates a user, or changes its role, grants, credentials or quota.',
     request: access.userSetRequest,
     reply: access.accessChange,
     needs: admin,
     changes: theUser,
-    level: ({ grant = [], revoke = [] }) =>
-      [...grant, ...revoke].some(({ right }) => right === 'transactional-id')
-        ? kafkaLevel
-        : accessLevel,
+    level: userSetLevel,
     retry: 'unsafe',
     servedBy: 'all',
   }),
@@ -27,6 +37,16 @@ export const accessOperations = {
     changes: ({ body }) => `user ${body.name}`,
     level: accessLevel,
     retry: 'unsafe',
+    servedBy: 'all',
+  }),
+  'default-quota': operation({
+    meaning: 'Changes the limits of all users that have none of their own.',
+    request: defaultQuotaRequest,
+    reply: access.accessChange,
+    needs: admin,
+    changes: theDefaultQuota,
+    level: sizeLevel,
+    retry: 'safe',
     servedBy: 'all',
   }),
   'user-list': operation({

@@ -1,7 +1,8 @@
 // The building blocks of the `changes` column in the table of operations. Each says in words what a request
 // changes, for the audit log. None of them mentions a secret or a verifier.
-import type { Grant, UserSetRequest } from '../bodies/access-bodies.ts'
+import type { Grant, UserSetRequest, Verifier } from '../bodies/access-bodies.ts'
 import type { SelectionRequest } from '../bodies/dead-letter-bodies.ts'
+import type { QuotaChange } from '../bodies/quota-bodies.ts'
 import type { Invocation } from './rights.ts'
 
 /** For operations that only read, or that only produce and consume records. */
@@ -32,12 +33,26 @@ export function theUser({ body }: Invocation<UserSetRequest>): string {
     `user ${body.name}`,
     body.create && 'create',
     body.role && `role ${body.role}`,
-    body.credential && `add ${body.credential.kind}`,
+    body.credential && `add ${credentialText(body.credential)}`,
     body.finishRotation && 'drop the older credential',
     body.cancelRotation && 'drop the newer credential',
     ...listed('grant', body.grant),
     ...listed('revoke', body.revoke),
+    ...limitTexts(body.quota),
   ]
     .filter(Boolean)
     .join(', ')
+}
+
+export function theDefaultQuota({ body }: Invocation<{ readonly quota: QuotaChange }>): string {
+  return ['default quota', ...limitTexts(body.quota)].join(', ')
+}
+
+function credentialText(verifier: Verifier): string {
+  if (verifier.kind === 'certificate') return `certificate ${verifier.id}`
+  return verifier.kind === 'oidc' ? `oidc ${verifier.claim}=${verifier.value}` : verifier.kind
+}
+
+function limitTexts(change: QuotaChange = {}): string[] {
+  return Object.entries(change).map(([name, limit]) => `${name} ${limit}`)
 }

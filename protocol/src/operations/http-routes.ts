@@ -130,6 +130,7 @@ export const httpRoutes = {
   listUsers: { method: 'GET', path: '/users', verb: 'user-list' },
   setUser: { method: 'PATCH', path: '/users/{name}', verb: 'user-set' },
   removeUser: { method: 'DELETE', path: '/users/{name}', verb: 'user-remove' },
+  setDefaultQuota: { method: 'PATCH', path: '/default-quota', verb: 'default-quota' },
   explainRight: { method: 'GET', path: '/users/{user}/explain', verb: 'explain' },
 } as const satisfies Record<string, HttpRoute>
 

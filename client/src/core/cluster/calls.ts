@@ -46,6 +46,7 @@ export type VerbCall<Each extends Verb> = ApiTarget<Each> & RequestBody<RequestO
 export const confirmedVerbs: ReadonlySet<Verb> = new Set([
   'user-set',
   'user-remove',
+  'default-quota',
   'lock',
   'secret',
 ])

@@ -4,6 +4,7 @@
 import type { RoleName } from '@quorate/protocol/private'
 import type { Guard } from '../../access/guard.ts'
 import type { Credentials, Logins } from '../../access/logins.ts'
+import type { Quotas } from '../../access/quotas.ts'
 import type { Login } from '../../api/caller.ts'
 import type { TimeShares } from '../../scheduling/time-shares.ts'
 import { answerHttp, type HttpAnswer, type HttpSources, textAnswer, type Viewer } from './routes.ts'
@@ -11,6 +12,7 @@ import { answerHttp, type HttpAnswer, type HttpSources, textAnswer, type Viewer 
 export interface HttpAccess {
   readonly guard: Guard
   readonly logins: Logins
+  readonly quotas: Quotas
   readonly shares: TimeShares
 }
 

@@ -3,6 +3,7 @@
 import type { Host } from '@quorate/actors'
 import type { Guard } from '../../access/guard.ts'
 import type { Logins } from '../../access/logins.ts'
+import type { Quotas } from '../../access/quotas.ts'
 import type { Certificate } from '../../mesh/network.ts'
 import type { EventLog } from '../../observe/log.ts'
 import type { FairQueue } from '../../scheduling/fair-queue.ts'
@@ -25,6 +26,7 @@ export interface KafkaDoorServices {
   readonly openSession: () => ServeKafkaApi
   readonly guard: Guard
   readonly logins: Logins
+  readonly quotas: Quotas
   readonly shares: TimeShares
   readonly log: EventLog
   /** Returns the certificate for new TLS connections, or undefined if the node has none. */

@@ -3,6 +3,7 @@
 
 import type { Guard } from '../../access/guard.ts'
 import type { Logins } from '../../access/logins.ts'
+import type { Quotas } from '../../access/quotas.ts'
 import type { LocalSubscriptions } from '../../core-messaging/local-subscriptions.ts'
 import type { CoreRouter } from '../../core-messaging/router.ts'
 import type { MeshAcceptor } from '../../mesh/inbox.ts'
@@ -64,6 +65,7 @@ export interface DoorContext {
   readonly acceptor: MeshAcceptor | undefined
   readonly guard: Guard
   readonly logins: Logins
+  readonly quotas: Quotas
   readonly shares: TimeShares
   /** The connections that are limited because they have not logged in. Each is represented by a way to close it. */
   readonly strangers: FairQueue<() => void>

@@ -8,7 +8,7 @@ import type { ClientConversation } from './client-conversation.ts'
 import type { DoorContext } from './door-context.ts'
 
 /** The requests by which an administrator can end its own login. */
-const accessChanges: readonly unknown[] = ['user-set', 'user-remove', 'secret']
+const accessChanges: readonly unknown[] = ['user-set', 'user-remove', 'default-quota', 'secret']
 /** A change of the access table is answered within 5 s after it has been applied. */
 const answerWithinMs = 6000
 const stepMs = 10

@@ -7,6 +7,7 @@ import { chunksOf, clusterIdField, type QuorateError } from '@quorate/protocol'
 import { Audit } from '../../access/audit.ts'
 import { Guard } from '../../access/guard.ts'
 import { Logins } from '../../access/logins.ts'
+import { Quotas } from '../../access/quotas.ts'
 import { CurrentAccess, openTable } from '../../access/table.ts'
 import { LocalSubscriptions } from '../../core-messaging/local-subscriptions.ts'
 import type { CoreRouter } from '../../core-messaging/router.ts'
@@ -34,7 +35,7 @@ import type { WireHandler } from './wire.ts'
 
 export interface NatsDoorOptions {
   readonly network: Network
-  readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'nextTurn'>
+  readonly host: Host
   /** The `host:port` to listen on. Port 0 picks a free port. */
   readonly address: string
   /** INFO shows this as `server_name`. Together with `serverId`, it identifies this process. */
@@ -58,6 +59,7 @@ export interface NatsDoorOptions {
   readonly guard?: Guard
   /** Authenticates clients by the table of `guard`. The default admits users, but not the owner. */
   readonly logins?: Logins
+  readonly quotas?: Quotas
   /** The node's scheduler. Without it, the door has one of its own. */
   readonly shares?: TimeShares
   /** Returns the certificate for new TLS connections. Without one, the door offers no TLS. */
@@ -134,6 +136,7 @@ export class NatsDoor {
       acceptor: options.acceptor,
       guard,
       logins: options.logins ?? new Logins({ guard, host, nonce }),
+      quotas: options.quotas ?? new Quotas(guard.current, host),
       shares: options.shares ?? new TimeShares(host),
       strangers: new FairQueue(limits.loginsWaitingMax),
       certificate: () => options.certificate?.(),

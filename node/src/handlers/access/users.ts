@@ -43,6 +43,7 @@ export const usersModule = handlerModule(
     'user-set': setUser,
     'user-remove': (context, request) =>
       change(context, request, { kind: 'remove-user', name: request.body.name }),
+    'default-quota': setDefaultQuota,
     'user-list': listUsers,
     lock: setLock,
   },
@@ -51,7 +52,7 @@ export const usersModule = handlerModule(
 
 function* setUser(context: Context, request: ApiRequest<'user-set'>): ReplyTask<'user-set'> {
   const { name, create, role, grant = [], revoke = [], credential } = request.body
-  const { finishRotation, cancelRotation } = request.body
+  const { finishRotation, cancelRotation, quota } = request.body
   // Only new users are refused, because one that an older version has created must keep working.
   if (create === true && (name === '.' || name === '..')) {
     throw invalid(
@@ -74,12 +75,23 @@ function* setUser(context: Context, request: ApiRequest<'user-set'>): ReplyTask<
     create: create === true,
     finishRotation: finishRotation === true,
     ...(cancelRotation === true && { cancelRotation }),
+    ...(quota && { quota }),
   }
   const command = { kind: 'set-user', name, role, grant, revoke, credential, ...flags } as const
   const { unconfirmed } = yield* change(context, request, command)
   const user = context.guard.current.table?.users.get(name)
   const isApplied = user !== undefined && !unconfirmed.includes(context.cluster.self)
   return { unconfirmed, ...(isApplied && { user: describeUser(user) }) }
+}
+
+function* setDefaultQuota(
+  context: Context,
+  request: ApiRequest<'default-quota'>,
+): ReplyTask<'default-quota'> {
+  const { quota } = request.body
+  const { unconfirmed } = yield* change(context, request, { kind: 'set-default-quota', quota })
+  const defaultQuota = context.guard.current.table?.defaultQuota
+  return { unconfirmed, ...(defaultQuota && { defaultQuota }) }
 }
 
 function* listUsers(context: Context, request: ApiRequest<'user-list'>): ReplyTask<'user-list'> {
@@ -95,17 +107,25 @@ function* listUsers(context: Context, request: ApiRequest<'user-list'>): ReplyTa
   const names = name === undefined ? [...table.users.keys()].filter((each) => each > after) : [name]
   const users = firstWithin(names.sort().map((each) => describeUser(table.users.get(each)!)))
   const next = users.length < names.length ? { next: users.at(-1)!.name } : {}
-  return { locked: table.locked, users, ...next }
+  const { locked, defaultQuota } = table
+  return { locked, ...(defaultQuota && { defaultQuota }), users, ...next }
 }
 
-function describeUser({ name, role, grants, credentials }: User): UserDescription {
+function describeUser({ name, role, grants, credentials, quota }: User): UserDescription {
   const verifiers = credentials.map(({ verifier }) => verifier)
   const salt = verifiers.find((verifier) => verifier.kind === 'password')?.salt
+  const certificates = verifiers.flatMap((each) => (each.kind === 'certificate' ? each.id : []))
+  const claims = verifiers.flatMap((each) =>
+    each.kind === 'oidc' ? `${each.claim}=${each.value}` : [],
+  )
   return {
     name,
     ...(role !== undefined && { role }),
     grants,
     credentials: verifiers.map(({ kind }) => kind),
+    ...(certificates.length > 0 && { certificates }),
+    ...(claims.length > 0 && { claims }),
+    ...(quota && { quota }),
     ...(salt !== undefined && { salt }),
   }
 }

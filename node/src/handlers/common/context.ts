@@ -6,6 +6,7 @@ import type { ActorRef } from '@quorate/actors'
 import type { NodeState, QuorateError, Verb } from '@quorate/protocol'
 import type { ReplyOf } from '@quorate/protocol/private'
 import type { Guard } from '../../access/guard.ts'
+import type { Quotas } from '../../access/quotas.ts'
 import type { SecretRotation } from '../../access/rotation.ts'
 import type { OpenConnection } from '../../api/open-connection.ts'
 import type { PeerMethod, Peers } from '../../api/peers.ts'
@@ -52,6 +53,7 @@ export interface NodeContext {
   /** The cluster plan from which this node was formatted. */
   readonly plan: PublicPlan
   readonly guard: Guard
+  readonly quotas: Quotas
   readonly log: Pick<EventLog, 'warn'>
   /** Spreads work that could take long over several turns of the event loop. */
   readonly shares: TimeShares
