@@ -1,6 +1,7 @@
 // A client of the NATS door that speaks its protocol as bytes: CONNECT, SUB, PUB and HPUB, nothing of
 // the client library. Requests are answered on an inbox; the test lets time pass until they are.
 // Every JSON reply is checked against its schema.
+import type { ByteLink } from '@quorate/client/testing'
 import {
   apiSubject,
   type Chunks,
@@ -71,9 +72,11 @@ export class TestClient {
     network: Pick<Network, 'connect'>,
     address: string,
     login?: TestLogin,
+    cert?: string,
   ) {
     this.#cluster = cluster
     this.#inbox = `_INBOX.${name}`
+    const tls = { ca: undefined, cert }
     let isGreeted = false
     let pendingLogin = login
     const greet = (fields: object = {}): void => {
@@ -92,7 +95,8 @@ export class TestClient {
           pendingLogin = undefined
           if (fieldsOf === undefined) return
           if (info['tls_available'] !== true) greet(fieldsOf(info, ''))
-          else this.#link!.startTls!('dial', ({ exporter }) => greet(fieldsOf(info, exporter)))
+          else
+            (this.#link as ByteLink).secure!(tls, (exporter) => greet(fieldsOf(info, exporter())))
         },
         msg: ({ subject, reply, headers, payload }) =>
           this.#message(subject, reply, headers, payload),

@@ -17,6 +17,7 @@ import {
   SimulatedStreamLink,
   simulatedFabric,
 } from '@quorate/laboratory/simulator/devices/simulated-fabric'
+import { SimulatedIssuer } from '@quorate/laboratory/simulator/devices/simulated-issuer'
 import {
   SimulatedNats,
   type SimulatedNatsOptions,
@@ -58,6 +59,8 @@ export interface TestClusterOptions {
   readonly autoCreateTopics?: boolean
   /** Opens the Kafka door of each node at its `kafkaAddress`. */
   readonly kafka?: boolean
+  /** Makes the nodes trust the tokens of the cluster's `issuer`. */
+  readonly issuer?: boolean
   readonly cacheBytesMax?: number
   /** The default is 0, so that a full disk is one that has no byte left. */
   readonly diskReserveBytes?: number
@@ -86,6 +89,7 @@ class TestNode extends SimulatedNode {
 export class TestCluster {
   readonly simulation: Simulation
   readonly network: SimulatedNetwork
+  readonly issuer: SimulatedIssuer
   names: readonly string[]
   /** As the plan file of an operator would hold it. */
   plan: ClusterPlan
@@ -104,6 +108,7 @@ export class TestCluster {
     const { simulation } = this
     const { random } = simulation
     this.network = new SimulatedNetwork(simulation, random)
+    this.issuer = new SimulatedIssuer(simulation)
     this.names = Array.from({ length: count }, (_, at) => `n${at + 1}`)
     const listed = this.names.map((id, at) => ({ id, address: `10.0.0.${at + 1}:4222` }))
     const hex = (digits: number) =>
@@ -216,6 +221,7 @@ export class TestCluster {
           ...environment,
           ...(fabric && { fabric: simulatedFabric(this.nats, name, fabric) }),
           ...(this.#options.meter && { memoryMeter: this.#options.meter(name) }),
+          ...(this.#options.issuer && { tokenVerifier: this.issuer.verifier(environment.host) }),
           certificate: () => this.certificate,
           failed: (why) => this.defects.push(`${name} failed: ${why}`),
         }
@@ -286,10 +292,10 @@ export class TestCluster {
     return this.node(name).records.filter((record) => record.event === event)
   }
 
-  /** Connects a client to a node. It uses the fabric if the node does. */
-  client(name = this.anyRunning, login?: TestLogin): TestClient {
+  /** Connects a client to a node. It uses the fabric if the node does. `cert` comes from `simulatedClientCertificate`. */
+  client(name = this.anyRunning, login?: TestLogin, cert?: string): TestClient {
     const { host, network } = this.clientProcess(name)
-    return new TestClient(this, host.name, network, this.node(name).address, login)
+    return new TestClient(this, host.name, network, this.node(name).address, login, cert)
   }
 
   /** Starts a process on a new host. Its network is the fabric if the node `name` uses one. */

@@ -78,6 +78,8 @@ export interface ClusterAddition {
   readonly witness?: ClusterWitness | undefined
   /** Returns options for the node with this position in `nodes`. It is called whenever that node starts. */
   nodeOptions?(number: number): Partial<NodeOptions>
+  /** Returns the parts of the environment that the feature replaces in a new process of a node. */
+  nodeEnvironment?(node: string, given: NodeEnvironment): Partial<NodeEnvironment>
 }
 
 const emptyOrigin: ClusterOrigin = {
@@ -395,7 +397,9 @@ export class SimulatedCluster implements Aim {
     for (const each of this.#additions) witness = each.witness?.of(node, witness) ?? witness
     const memoryMeter = plannedMemory(this, node)
     const added = { ...(witness && { witness }), ...(memoryMeter && { memoryMeter }) }
-    const environment = { ...given, ...this.fabric?.node(node), ...added }
+    let environment: NodeEnvironment = { ...given, ...this.fabric?.node(node), ...added }
+    for (const each of this.#additions)
+      environment = { ...environment, ...each.nodeEnvironment?.(node, environment) }
     if (!this.traced) return environment
     const tell = (event: string, fields: object): void => this.trace(event, fields)
     return tracedEnvironment(node, environment, tell, () => this.simulation.nowMs)

@@ -2,13 +2,19 @@
 // encrypts nothing and only gives both ends the same exporter value.
 
 import type { FabricOptions, StreamLink } from '@quorate/node/fabric/fabric-options'
-import type { LinkHandlers, NetworkLink, TlsSession, TlsSide } from '@quorate/node/mesh/network'
+import type { LinkHandlers, NetworkLink, TlsSession } from '@quorate/node/mesh/network'
 import type { Chunks } from '@quorate/protocol'
 import type { FabricStream, StreamHandlers } from '@quorate/protocol/private'
 import { connectionError } from './simulated-link.ts'
 import type { SimulatedNats } from './simulated-nats.ts'
 import type { SimulatedBusOptions } from './simulated-nats-bus.ts'
-import { SimulatedTls } from './simulated-tls.ts'
+import {
+  type ClientTlsSettings,
+  clientSide,
+  receivedBy,
+  SimulatedTls,
+  type SimulatedTlsSide,
+} from './simulated-tls.ts'
 
 /** How a simulated node uses the fabric. By default it has no port of its own. */
 export type NodeFabricSettings = Partial<Omit<FabricOptions, 'buses' | 'linkOf'>> &
@@ -91,16 +97,17 @@ export class SimulatedStreamLink implements StreamLink, NetworkLink {
     this.#stream.write(bytes)
   }
 
-  startTls(side: TlsSide, secured: (session: TlsSession) => void): void {
+  startTls(side: SimulatedTlsSide, secured: (session: TlsSession) => void): void {
     const serial = this.#nats.nextTlsSerial()
-    const tls = new SimulatedTls(side === 'dial', serial, (bytes) => this.write(bytes))
+    const tls = new SimulatedTls(side, serial, (bytes) => this.write(bytes))
     this.#handshake = { tls, secured }
-    if (side !== 'dial') this.#receive(side.received)
+    const received = receivedBy(side)
+    if (received !== undefined) this.#receive(received)
     this.resume()
   }
 
-  secure(_settings: unknown, secured: (exporter: () => string) => void): void {
-    this.startTls('dial', ({ exporter }) => secured(() => exporter))
+  secure(settings: ClientTlsSettings, secured: (exporter: () => string) => void): void {
+    this.startTls(clientSide(settings), ({ exporter }) => secured(() => exporter))
   }
 
   pause(): void {

@@ -10,10 +10,16 @@ import {
   type SimulatedHost,
   type Simulation,
 } from '@quorate/actors/testing'
-import type { LinkHandlers, NetworkLink, TlsSession, TlsSide } from '@quorate/node/mesh/network'
+import type { LinkHandlers, NetworkLink, TlsSession } from '@quorate/node/mesh/network'
 import { allocate, type Chunks, crc32c } from '@quorate/protocol'
 import type { FaultEpisode, NetworkFaults, NetworkPath } from './network-faults.ts'
-import { SimulatedTls } from './simulated-tls.ts'
+import {
+  type ClientTlsSettings,
+  clientSide,
+  receivedBy,
+  SimulatedTls,
+  type SimulatedTlsSide,
+} from './simulated-tls.ts'
 
 /** The part of a `Simulation` that a simulated network uses. */
 export type NetworkScheduler = Pick<Simulation, 'nowMs' | 'at' | 'note' | 'noteEffect'>
@@ -138,13 +144,19 @@ export class SimulatedLink implements NetworkLink {
     if (this.backlogBytes > 0) this.#wasBacklogged = true
   }
 
-  startTls(side: TlsSide, secured: (session: TlsSession) => void): void {
+  startTls(side: SimulatedTlsSide, secured: (session: TlsSession) => void): void {
     if (!this.#reads()) return
     this.#world.tlsStarts += 1
-    const tls = new SimulatedTls(side === 'dial', this.#world.tlsStarts, (each) => this.write(each))
+    const tls = new SimulatedTls(side, this.#world.tlsStarts, (each) => this.write(each))
     this.#handshake = { tls, secured }
-    if (side !== 'dial') this.#pass(side.received)
+    const received = receivedBy(side)
+    if (received !== undefined) this.#pass(received)
     this.resume()
+  }
+
+  /** Starts TLS as a client does. */
+  secure(settings: ClientTlsSettings, secured: (exporter: () => string) => void): void {
+    this.startTls(clientSide(settings), ({ exporter }) => secured(() => exporter))
   }
 
   pause(): void {
