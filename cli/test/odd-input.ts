@@ -125,6 +125,7 @@ export const beside: Readonly<Record<string, readonly string[]>> = {
   'quorate user grant': ['ada', '--role', 'monitor'],
   'quorate user revoke': ['ada', '--role', 'monitor'],
   'quorate user rotate': ['ada'],
+  'quorate user quota': ['ada'],
   'quorate user rm': ['ada', '--yes'],
   'quorate acl explain': ['ada', 'produce', 'orders'],
   'quorate backup ls': ['TEXT'],
@@ -294,7 +295,40 @@ const rights: Readonly<Record<string, readonly Row[]>> = {
   '--publish': subjectGrant,
   '--subscribe': subjectGrant,
 }
+const byteRate: readonly Row[] = [
+  ['1MB/s', 'must be a rate of at least 1KiB/s'],
+  ['1000', 'must be a rate of at least 1KiB/s'],
+  ['0KiB/s', 'must be a rate of at least 1KiB/s'],
+  ['1MiB/m', 'must be a rate of at least 1KiB/s'],
+  ['1.5MiB/s', accepted],
+  ['unlimited', accepted],
+]
+const quota: Readonly<Record<string, readonly Row[]>> = {
+  '--produce-rate': byteRate,
+  '--consume-rate': byteRate,
+  '--max-connections': [
+    ['0', 'must be a whole number of at least 1'],
+    ['1e3', 'must be a whole number of at least 1'],
+    ['default', accepted],
+  ],
+  '--max-disk': [
+    ['10', 'must be a size with a unit'],
+    ['10GB', 'must be a size with a unit'],
+    ['10GiB', accepted],
+  ],
+}
 const credential: Readonly<Record<string, readonly Row[]>> = {
+  '--certificate': [
+    ['', '--certificate is empty'],
+    ['spiffe://example.org/shop', accepted],
+  ],
+  '--oidc': [
+    ['shop', '--oidc must be CLAIM=VALUE'],
+    ['groups = billing', '--oidc must be CLAIM=VALUE'],
+    ['sub=', '--oidc must be CLAIM=VALUE'],
+    ['eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIn0.', '--oidc was given a token'],
+    ['groups=CN=billing,O=Acme', accepted],
+  ],
   '--nkey': [
     ['', '--nkey is empty'],
     ['UABC', '--nkey is not a public user NKey'],
@@ -322,9 +356,10 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   ...ofEach(['topic create', 'topic alter'], intake),
   ...ofEach(['park ls', 'group describe'], { '--limit': count }),
   ...ofEach(['user add', 'user describe', 'user grant', 'user revoke'], { user: userName }),
-  ...ofEach(['user rotate', 'user rm', 'acl explain'], { user: userName }),
+  ...ofEach(['user rotate', 'user rm', 'user quota', 'acl explain'], { user: userName }),
   ...ofEach(['user add', 'user grant', 'user revoke'], rights),
   ...ofEach(['user add', 'user rotate'], credential),
+  ...ofEach(['user add', 'user quota'], quota),
   'quorate acl explain right': [
     ['write', 'not write'],
     ['admin', 'the role admin applies to the whole cluster'],

@@ -1,6 +1,7 @@
 // `@quorate/protocol/browser` holds the tables and functions that the console bundles. Unlike the other entries, it
 // loads nothing that needs Node. It is not a public API, and any release may change it.
 export { backupGrant, grantRights, roles } from './bodies/access-bodies.ts'
+export { quotaNames } from './bodies/quota-bodies.ts'
 export { pausedDueMs } from './common/held-limits.ts'
 export { hasErrorLine } from './errors/error-pattern.ts'
 export { type CommandFlags, commandWords, shellWord } from './errors/shell.ts'

@@ -73,6 +73,7 @@ export {
 } from './bodies/send-bodies.ts'
 export { failedAttempt } from './bodies/trace-bodies.ts'
 export { transactionSummary } from './bodies/transaction-bodies.ts'
+export { type UserUsage, userUsage } from './bodies/user-usage-bodies.ts'
 export { crc32cBetween, useNativeCrc32c } from './bytes/crc32c.ts'
 export { hex32 } from './bytes/hex.ts'
 export { readUtf8, utf8Bytes } from './bytes/utf8.ts'
@@ -281,7 +282,10 @@ export { Mismatch, matches, readJson, readValue, ruleOf, validated } from './sch
 export { nearExpiry } from './security/certificate-life.ts'
 export {
   type CredentialsFile,
+  fileBytes,
+  fileText,
   type LoginCredentials,
+  type LoginFiles,
   loginOf,
   readCredentials,
 } from './security/credentials-file.ts'

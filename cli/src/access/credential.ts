@@ -1,8 +1,10 @@
-// Makes the credential of a user: a password, a token or an NKey. The command derives the verifier itself, so a
-// secret never reaches a node's metadata. No flag takes a secret, and no error shows one.
+// Makes the credential of a user: a password, a token, an NKey, or the name in a certificate or in the tokens of an issuer.
+// The command derives the verifier itself, so a secret never reaches a node's metadata. No flag takes a secret, and
+// no error shows one.
 
 import { randomBytes } from 'node:crypto'
 import { createInterface } from 'node:readline'
+import { isWebToken } from '@quorate/node/access/external-identity'
 import { passwordVerifier, tokenVerifier } from '@quorate/node/access/verifiers'
 import { decodePublicNkey, type UserDescription, type Verifier } from '@quorate/protocol/private'
 import type { CliCommand } from '../common/command.ts'
@@ -12,19 +14,22 @@ export interface CredentialOptions {
   readonly passwordStdin?: boolean
   readonly token?: boolean
   readonly nkey?: string
+  readonly certificate?: string
+  readonly oidc?: string
   readonly out?: string
 }
 
 /** The credential that the flags ask for. It is empty if they ask for none. */
 export interface Wanted {
-  readonly kind?: Verifier['kind']
+  readonly kind?: 'password' | 'token'
   readonly password?: string
-  readonly publicKey?: string
+  /** The verifier of a credential whose secret the command never sees. */
+  readonly verifier?: Verifier
 }
 
 export interface NewCredential {
   readonly verifier: Verifier
-  /** The secret, under its name in a credentials file. It is empty for an NKey, whose seed the command never sees. */
+  /** The secret, under its name in a credentials file. It is empty if the command never sees the secret. */
   readonly secret: { readonly password?: string; readonly token?: string }
   readonly isGenerated: boolean
 }
@@ -36,11 +41,27 @@ export interface PasswordSource {
 
 const passwordLength = { min: 12, max: 128 }
 
+/** The credentials that the command cannot generate, each with the advice for a rotation that names no new one. */
+const rotationAdvice: Readonly<Record<string, string>> = {
+  nkey: 'an NKey; give the new public key with --nkey',
+  certificate:
+    'a certificate; a renewed one with the same name needs no rotation, and --certificate gives another name',
+  oidc: "an issuer's tokens, which need no rotation; --oidc gives another claim",
+}
+
 export function credentialOptions(command: CliCommand): CliCommand {
   return command
     .option('--password-stdin', 'read the password from standard input instead of generating one')
     .option('--token', 'generate a token instead of a password')
     .option('--nkey <key>', 'log in with this public NKey, which begins with U')
+    .option(
+      '--certificate <id>',
+      'log in with a client certificate that has this URI, DNS name or subject; the nodes need --client-ca',
+    )
+    .option(
+      '--oidc <claim=value>',
+      'log in with the OpenID Connect tokens whose claim has this value or list item; the nodes need --oidc-issuer',
+    )
     .option(
       '--out <file>',
       'write a credentials file instead of printing the secret; it gets mode 0600 and must not exist',
@@ -48,13 +69,19 @@ export function credentialOptions(command: CliCommand): CliCommand {
 }
 
 export async function wantedCredential(
-  { passwordStdin, token, nkey }: CredentialOptions,
+  { passwordStdin, token, nkey, certificate, oidc }: CredentialOptions,
   source?: PasswordSource,
 ): Promise<Wanted> {
-  if ([passwordStdin, token, nkey].filter((flag) => flag !== undefined).length > 1) {
-    throw new UsageError('give only one of --password-stdin, --token and --nkey')
+  if (
+    [passwordStdin, token, nkey, certificate, oidc].filter((flag) => flag !== undefined).length > 1
+  ) {
+    throw new UsageError(
+      'give only one of --password-stdin, --token, --nkey, --certificate and --oidc',
+    )
   }
-  if (nkey !== undefined) return { kind: 'nkey', publicKey: checkedNkey(nkey) }
+  if (nkey !== undefined) return { verifier: { kind: 'nkey', publicKey: checkedNkey(nkey) } }
+  if (certificate !== undefined) return { verifier: certificateVerifier(certificate) }
+  if (oidc !== undefined) return { verifier: claimVerifier(oidc) }
   if (token) return { kind: 'token' }
   if (!passwordStdin) return {}
   const password = await readPassword(source ?? { input: process.stdin, output: process.stderr })
@@ -63,17 +90,12 @@ export async function wantedCredential(
 
 /** `user` is the user whose credential is rotated. It gives the salt, and the kind if `wanted` names none. */
 export function newCredential(wanted: Wanted, user?: UserDescription): NewCredential {
-  const { kind = user?.credentials.at(-1) ?? 'password', publicKey } = wanted
+  if (wanted.verifier) return { verifier: wanted.verifier, secret: {}, isGenerated: false }
+  const kind = wanted.kind ?? user?.credentials.at(-1) ?? 'password'
+  const advice = rotationAdvice[kind]
+  if (advice !== undefined) throw new UsageError(`${user?.name} logs in with ${advice}`)
   // Hexadecimal digits need no quoting in a URL or a shell, and never look like a flag.
   const random = (bytes: number) => randomBytes(bytes).toString('hex')
-  if (kind === 'nkey') {
-    if (publicKey === undefined) {
-      throw new UsageError(
-        `${user?.name} logs in with an NKey; give the new public key with --nkey`,
-      )
-    }
-    return { verifier: { kind, publicKey }, secret: {}, isGenerated: false }
-  }
   if (kind === 'token') {
     const token = random(32)
     return { verifier: tokenVerifier(token), secret: { token }, isGenerated: true }
@@ -82,6 +104,24 @@ export function newCredential(wanted: Wanted, user?: UserDescription): NewCreden
   const password = wanted.password ?? random(16)
   const verifier = passwordVerifier(password, user?.salt ?? random(16), isGenerated)
   return { verifier, secret: { password }, isGenerated }
+}
+
+function certificateVerifier(id: string): Verifier {
+  return { kind: 'certificate', id }
+}
+
+function claimVerifier(text: string): Verifier {
+  if (isWebToken(text.trim())) {
+    throw new UsageError(
+      '--oidc was given a token, which is secret; give one of its claims as CLAIM=VALUE, such as sub=shop',
+    )
+  }
+  const [, claim, value] = /^([^=\s\p{Cc}]{1,256})=([^\p{Cc}]{1,512})$/u.exec(text) ?? []
+  if (claim !== undefined && value?.trim() === value && value !== undefined)
+    return { kind: 'oidc', claim, value }
+  throw new UsageError(
+    `--oidc must be CLAIM=VALUE, such as sub=shop or groups=billing, with a value of at most 512 characters and no spaces around the equals sign, not ${JSON.stringify(text.slice(0, 100))}`,
+  )
 }
 
 function checkedNkey(key: string): string {

@@ -1,4 +1,4 @@
-// `quorate user` adds, lists and removes users, and changes their rights and credentials.
+// `quorate user` adds, lists and removes users, and changes their rights, credentials and quotas.
 
 import type { Client } from '@quorate/client'
 import { allowedBy, permissionText } from '@quorate/node/access/rights'
@@ -16,6 +16,7 @@ import { GuidedError, UsageError } from '../common/errors.ts'
 import { failWithoutReader, printList, printResult } from '../common/output.ts'
 import { listSchedules } from '../common/schedules.ts'
 import type { Target } from '../common/target.ts'
+import { printable } from '../common/text.ts'
 import { type ClientOptions, withClient } from './connection.ts'
 import {
   type CredentialOptions,
@@ -40,6 +41,13 @@ import {
   topicNotes,
   userCommand,
 } from './grants.ts'
+import {
+  defineQuotaCommands,
+  type QuotaOptions,
+  quotaChangeOf,
+  quotaOptions,
+  quotaText,
+} from './quota.ts'
 import { remainingText } from './remaining-schedules.ts'
 import {
   checkUser,
@@ -53,10 +61,17 @@ import {
 type IssueOptions = ClientOptions & CredentialOptions
 type RotateOptions = IssueOptions & { readonly finish?: boolean; readonly cancel?: boolean }
 
+/** What a credentials file still lacks, for each kind of credential whose secret the command never sees. */
+const missingFields: Readonly<Record<string, string>> = {
+  nkey: 'the seed of the NKey, as the field "nkeySeed"',
+  certificate: 'the paths of the certificate and its key, as the fields "certFile" and "keyFile"',
+  oidc: 'the path of a file that holds the token, as the field "tokenFile"',
+}
+
 export function define(user: CliCommand): void {
   user.example('quorate user add shop --produce orders --out shop.json')
-  credentialOptions(rightsOptions(user.command('add <user>').clientOptions()))
-    .description('create a user; its password is generated, and shown only once')
+  quotaOptions(credentialOptions(rightsOptions(user.command('add <user>').clientOptions())))
+    .description('create a user; by default its password is generated, and shown only once')
     .example('quorate user add billing --consume orders --group billing --out billing.json')
     .action(runAdd)
   user
@@ -68,7 +83,7 @@ export function define(user: CliCommand): void {
   user
     .command('describe <user>')
     .clientOptions()
-    .description("show a user's role, grants and kinds of credentials")
+    .description("show a user's role, grants, quota and kinds of credentials")
     .example('quorate user describe billing')
     .action(runDescribe)
   rightsOptions(user.command('grant <user>').clientOptions())
@@ -87,6 +102,7 @@ export function define(user: CliCommand): void {
     .option('--cancel', 'drop the newer credential, and close the connections that use it')
     .example('quorate user rotate billing --out billing-new.json')
     .action(runRotate)
+  defineQuotaCommands(user)
   user
     .command('rm <user>')
     .clientOptions()
@@ -96,12 +112,22 @@ export function define(user: CliCommand): void {
     .action(runRemove)
 }
 
-async function runAdd(name: string, options: IssueOptions & RightsOptions): Promise<void> {
+async function runAdd(
+  name: string,
+  options: IssueOptions & RightsOptions & QuotaOptions,
+): Promise<void> {
   checkUser(name)
   const { role, grants } = rightsOf(options)
+  const quota = quotaChangeOf(options)
   checkOut(options.out)
   const credential = newCredential(await wantedCredential(options))
-  const request = { name, create: true, grant: [...grants], ...(role && { role }) }
+  const request = {
+    name,
+    create: true,
+    grant: [...grants],
+    ...(role && { role }),
+    ...(quota && { quota }),
+  }
   await withClient(options, async (client, target) => {
     await issue(client, target, request, credential, options, `created user ${name}`)
     process.stderr.write(await topicNotes(client, grants))
@@ -139,11 +165,11 @@ async function runRotate(name: string, options: RotateOptions): Promise<void> {
 }
 
 async function endRotation(name: string, options: RotateOptions): Promise<void> {
-  const { finish, cancel, passwordStdin, token, nkey, out } = options
+  const { finish, cancel, passwordStdin, token, nkey, certificate, oidc, out } = options
   if (finish && cancel) throw new UsageError('give either --finish or --cancel')
-  if ((passwordStdin ?? token ?? nkey ?? out) !== undefined) {
+  if ((passwordStdin ?? token ?? nkey ?? certificate ?? oidc ?? out) !== undefined) {
     throw new UsageError(
-      `${finish ? '--finish' : '--cancel'} makes no credential, so it does not take --password-stdin, --token, --nkey or --out`,
+      `${finish ? '--finish' : '--cancel'} makes no credential, so it does not take --password-stdin, --token, --nkey, --certificate, --oidc or --out`,
     )
   }
   const request = finish ? { name, finishRotation: true } : { name, cancelRotation: true }
@@ -170,6 +196,7 @@ async function issue(
   const change = await withCredentialsFile(out, content, check, () =>
     setUser(client, { ...request, credential: verifier }),
   )
+  const missing = missingFields[verifier.kind]
   const shown = out === undefined && isGenerated ? secret : {}
   const lines = [
     out === undefined ? text : `${text}, and wrote the credentials to ${out}`,
@@ -179,12 +206,12 @@ async function issue(
   printResult(options.output, result, lines.join('\n'))
   if (out === undefined && isGenerated) {
     process.stderr.write(`note: store the ${verifier.kind} now, because it cannot be shown again\n`)
-  } else if (out !== undefined && verifier.kind === 'nkey') {
-    process.stderr.write(`next: add the seed of the NKey to ${out} as the field "nkeySeed"\n`)
+  } else if (out !== undefined && missing !== undefined) {
+    process.stderr.write(`next: complete ${out} with ${missing}\n`)
   }
   warnOfUnconfirmed(change)
   // A node that lacks the change would audit a failed login, which delays a lock.
-  if (out !== undefined && verifier.kind !== 'nkey' && change.unconfirmed.length === 0) {
+  if (out !== undefined && missing === undefined && change.unconfirmed.length === 0) {
     process.stderr.write(await certificateWarning(out, content, target))
   }
 }
@@ -206,12 +233,16 @@ async function runDescribe(name: string, options: ClientOptions): Promise<void> 
   printResult(options.output, user, userText(user))
 }
 
-function userText({ name, role, credentials, grants }: UserDescription): string {
+function userText(user: UserDescription): string {
+  const { name, role, credentials, certificates = [], claims = [], grants, quota } = user
   const rotation = credentials.length > 1 ? ' (a rotation is unfinished)' : ''
   return [
     `user: ${name}`,
     `role: ${role ?? 'none'}`,
     `credentials: ${credentials.join(', ')}${rotation}`,
+    ...certificates.map((id) => `  --certificate ${printable(shellWord(id))}`),
+    ...claims.map((claim) => `  --oidc ${printable(shellWord(claim))}`),
+    ...(quota === undefined ? [] : [`quota: ${quotaText(quota)}`]),
     grants.length === 0 ? 'grants: none' : 'grants:',
     ...grants.map((grant) => `  ${rightsText({ grants: [grant] })}`),
   ].join('\n')

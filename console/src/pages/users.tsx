@@ -1,11 +1,18 @@
-// Shows the users with their roles and grants, and explains why a user has or lacks a right.
-import { backupGrant, grantRights } from '@quorate/protocol/browser'
-import type { Explanation, Grant, UserDescription } from '@quorate/protocol/private'
+// Shows the users with their roles, grants and quotas, and explains why a user has or lacks a right.
+import { backupGrant, grantRights, quotaNames } from '@quorate/protocol/browser'
+import type {
+  Explanation,
+  Grant,
+  Quota,
+  QuotaName,
+  UserDescription,
+} from '@quorate/protocol/private'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { allPages, call } from '../api/client.ts'
 import { useLoad } from '../api/load.ts'
 import { session } from '../api/session.ts'
+import { formatBytes } from '../text/format.ts'
 import { command } from '../text/shell.ts'
 import { visible } from '../text/user-text.ts'
 import { ActionButton, ActionDialog } from '../ui/action.tsx'
@@ -16,6 +23,7 @@ import { Card, Page } from '../ui/layout.tsx'
 import { href, setQuery } from '../ui/location.ts'
 import { Await, Empty, errorText, Notice } from '../ui/states.tsx'
 import { type Column, Table } from '../ui/table.tsx'
+import { TopUsers } from './cluster/top-users.tsx'
 
 const grantText = ({ right, on }: Grant): string => visible(`${right} ${on}`)
 
@@ -68,6 +76,7 @@ export function UsersPage(): VNode {
       }
       actions={<FilterField label="Filter users" />}
     >
+      <TopUsers />
       <Card>
         <Await loaded={loaded}>
           {(users) =>
@@ -98,30 +107,78 @@ export function UsersPage(): VNode {
 }
 
 export function UserPage({ name }: { name: string }): VNode {
-  const loaded = useLoad(
-    name,
-    async (signal) => (await call('listUsers', { name }, signal)).users[0]!,
-    10_000,
-  )
-  const user = loaded.data
+  const loaded = useLoad(name, (signal) => call('listUsers', { name }, signal), 10_000)
+  const user = loaded.data?.users[0]
   return (
     <Page
       title={name}
       parents={[{ label: 'Users', href: href(['users']) }]}
       description={
         user &&
-        `${user.role ? `Has the role ${user.role}` : 'Has no role'}, and logs in with: ${user.credentials.join(', ')}.`
+        `${user.role ? `Has the role ${user.role}` : 'Has no role'}, and logs in with: ${visible(loginsOf(user).join(', '))}.`
       }
     >
       <Await loaded={loaded}>
-        {(data) => (
+        {({ users, defaultQuota }) => (
           <>
-            <Grants user={data} />
-            <Explain user={data} />
+            <Grants user={users[0]!} />
+            <UserQuota user={users[0]!} defaults={defaultQuota} />
+            <Explain user={users[0]!} />
           </>
         )}
       </Await>
     </Page>
+  )
+}
+
+function loginsOf({ credentials, certificates = [], claims = [] }: UserDescription): string[] {
+  return [
+    ...credentials.filter((kind) => kind !== 'certificate' && kind !== 'oidc'),
+    ...certificates.map((id) => `a certificate for ${id}`),
+    ...claims.map((claim) => `an issuer's token with ${claim}`),
+  ]
+}
+
+const limits: Readonly<
+  Record<QuotaName, readonly [label: string, format: (limit: number) => string]>
+> = {
+  produceRate: ['Produce rate', (bytes) => `${formatBytes(bytes)}/s`],
+  consumeRate: ['Consume rate', (bytes) => `${formatBytes(bytes)}/s`],
+  maxConnections: ['Connections', String],
+  maxDiskBytes: ['Disk cap', formatBytes],
+}
+
+function UserQuota({
+  user: { name, quota },
+  defaults,
+}: {
+  user: UserDescription
+  defaults: Quota | undefined
+}): VNode {
+  const limitText = (each: QuotaName): string => {
+    const limit = quota?.[each] ?? defaults?.[each] ?? 'unlimited'
+    return limit === 'unlimited' ? limit : limits[each][1](limit)
+  }
+  return (
+    <Card title="Quota on each node">
+      <Table
+        label="Quota"
+        rows={quotaNames}
+        keyOf={(each) => each}
+        columns={[
+          { title: 'Limit', cell: (each) => limits[each][0] },
+          { title: 'Value', cell: limitText },
+          {
+            title: 'Set for',
+            kind: 'wide',
+            cell: (each) => (quota?.[each] === undefined ? 'all users' : 'this user'),
+          },
+        ]}
+      />
+      <div class="pad">
+        <CommandLine text={command('user quota', [name], { '--produce-rate': '1MiB/s' })} />
+      </div>
+    </Card>
   )
 }
 

@@ -10,6 +10,7 @@ import { connectionsModule } from './activity/connections.ts'
 import { partitionsModule } from './activity/partitions.ts'
 import { ratesModule } from './activity/rates.ts'
 import { usageModule } from './activity/usage.ts'
+import { userTopModule } from './activity/user-top.ts'
 import { backupCutModule } from './backup/cut.ts'
 import { backupLogsModule } from './backup/logs.ts'
 import { giveUpModule } from './cluster/give-up.ts'
@@ -83,6 +84,7 @@ const modules = [
   ratesModule,
   partitionsModule,
   usageModule,
+  userTopModule,
   changesModule,
   connectionsModule,
   receiveModule,

@@ -36,10 +36,12 @@ import {
   registerTopicMetrics,
   type TrafficSources,
 } from './traffic-metrics.ts'
+import { registerUserMetrics, type UserMetricSources } from './user-metrics.ts'
 
 type MetricSources = AvailabilitySources &
   TrafficSources &
   GaugeSources &
+  UserMetricSources &
   Pick<
     NodeParts,
     | 'guard'
@@ -105,6 +107,7 @@ export function registerNodeMetrics(metrics: Metrics, sources: MetricSources): v
   registerAvailabilityMetrics(metrics, sources)
   registerTopicMetrics(metrics, sources)
   registerLatencyMetrics(metrics, sources)
+  registerUserMetrics(metrics, sources)
   registerGroupMetrics(metrics, {
     groups: shared.groups,
     degrading: shared.degrading,

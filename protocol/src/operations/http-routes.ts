@@ -131,6 +131,7 @@ export const httpRoutes = {
   setUser: { method: 'PATCH', path: '/users/{name}', verb: 'user-set' },
   removeUser: { method: 'DELETE', path: '/users/{name}', verb: 'user-remove' },
   setDefaultQuota: { method: 'PATCH', path: '/default-quota', verb: 'default-quota' },
+  listTopUsers: { method: 'GET', path: '/top-users', verb: 'user-top' },
   explainRight: { method: 'GET', path: '/users/{user}/explain', verb: 'explain' },
 } as const satisfies Record<string, HttpRoute>
 

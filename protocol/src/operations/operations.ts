@@ -57,6 +57,7 @@ import {
 } from './feature-levels.ts'
 import { httpOperations } from './http-operations.ts'
 import { type BodySchema, empty, encoded, type Operation, operation } from './operation.ts'
+import { quotaOperations } from './quota-operations.ts'
 import {
   decidesSomewhere,
   describesGroup,
@@ -595,6 +596,7 @@ export const operations = {
   ...kafkaRecordOperations,
   ...backupOperations,
   ...accessOperations,
+  ...quotaOperations,
   ...kafkaGroupOperations,
   ...kafkaTransactionOperations,
 }

@@ -11,6 +11,7 @@ import { Card, Page } from '../../ui/layout.tsx'
 import { setQuery } from '../../ui/location.ts'
 import { Await, Empty, Notice } from '../../ui/states.tsx'
 import { type Column, figureColumn, More, Table } from '../../ui/table.tsx'
+import { TopUsers } from './top-users.tsx'
 
 const protocolNames = { kafka: 'Kafka', nats: 'NATS' }
 const pageRows = 200
@@ -68,6 +69,7 @@ export function ConnectionsPage(): VNode {
           There was no answer from {missing.join(' and ')}, so the list may be incomplete.
         </Notice>
       )}
+      <TopUsers />
       <Card>
         <Await loaded={loaded}>
           {(rows) =>

@@ -1,0 +1,61 @@
+// Shows the users that send and read most, so that an operator can find the source of a flood.
+import type { UserUsage } from '@quorate/protocol/private'
+import type { VNode } from 'preact'
+import { call } from '../../api/client.ts'
+import { useLoad } from '../../api/load.ts'
+import { formatBytes } from '../../text/format.ts'
+import { Badge, None } from '../../ui/figures.tsx'
+import { Card } from '../../ui/layout.tsx'
+import { type Column, figureColumn, Table } from '../../ui/table.tsx'
+
+const formatByteRate = (bytes: number): string => `${formatBytes(bytes)}/s`
+
+function Limited({ usage }: { usage: UserUsage }): VNode {
+  const { produceThrottled, consumeThrottled, diskBytes = 0, maxDiskBytes = Infinity } = usage
+  const limits = [
+    produceThrottled && 'produce rate',
+    consumeThrottled && 'consume rate',
+    diskBytes >= maxDiskBytes && 'disk cap',
+  ].filter(Boolean)
+  return limits.length === 0 ? <None /> : <Badge tone="warning">{limits.join(', ')}</Badge>
+}
+
+const columns: readonly Column<UserUsage>[] = [
+  {
+    title: 'User',
+    sortBy: ({ user }) => user,
+    cell: ({ user }) => <span class="name">{user}</span>,
+  },
+  figureColumn('Sends', (usage) => usage.produceBytesPerSecond, formatByteRate),
+  figureColumn('Reads', (usage) => usage.consumeBytesPerSecond, formatByteRate),
+  figureColumn('Connections', (usage) => usage.connections),
+  {
+    title: 'Disk',
+    kind: 'number',
+    cell: ({ diskBytes = 0, maxDiskBytes }) =>
+      maxDiskBytes === undefined ? (
+        <None />
+      ) : (
+        `${formatBytes(diskBytes)} of ${formatBytes(maxDiskBytes)}`
+      ),
+  },
+  { title: 'Limited by', kind: 'wide', cell: (usage) => <Limited usage={usage} /> },
+]
+
+/** Shows nothing while no user is active, as on a cluster without users. */
+export function TopUsers(): VNode | null {
+  const { data } = useLoad('top users', (signal) => call('listTopUsers', {}, signal))
+  if (data === undefined || data.users.length === 0) return null
+  const lacking = data.missing.length === 0 ? '' : `, without ${data.missing.join(' and ')}`
+  return (
+    <Card title={`Busiest users${lacking}`}>
+      <Table
+        label="Busiest users"
+        rows={data.users}
+        rowsAtOnce={10}
+        keyOf={({ user }) => user}
+        columns={columns}
+      />
+    </Card>
+  )
+}
