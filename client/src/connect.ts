@@ -23,15 +23,28 @@ export interface ConnectOptions {
   /**
    * The path of a credentials file, as `quorate user add NAME --out FILE` writes it. The client reads the file
    * again for each connection, so you can replace it while the program runs. If the file has a `ca`, the
-   * client uses TLS and trusts that authority.
+   * client uses TLS and trusts that authority. It may name a `tokenFile`, or a `certFile` and a `keyFile`.
    */
   readonly credentials?: string | undefined
-  /** The name of the user to log in as. It goes with `password`. */
+  /** The name of the user to log in as. It goes with `password`, or chooses among the users that an issuer's token matches. */
   readonly user?: string | undefined
   /** The password of `user`. */
   readonly password?: string | undefined
-  /** The token of a user that was created with `quorate user add --token`. It needs no `user`. */
-  readonly token?: string | undefined
+  /**
+   * A token from `quorate user add --token` or from the cluster's OpenID Connect issuer. It needs no `user`.
+   *
+   * An issuer's token expires, so pass a function that returns one. The client calls it again when half of the
+   * token's time has passed, and keeps its connections open. If the function throws, the client tries again.
+   *
+   * @example
+   * const client = await connect('tls://10.0.0.1:4222', { token: () => fetchAccessToken() })
+   */
+  readonly token?: string | (() => string | PromiseLike<string>) | undefined
+  /**
+   * The path of a file that holds a token, such as that of a Kubernetes service account. The client reads it again for
+   * each connection, and before the token expires.
+   */
+  readonly tokenFile?: string | undefined
   /** The seed of the user's NKey, which begins with `SU`. It needs no `user`. */
   readonly nkeySeed?: string | undefined
   /**
@@ -46,6 +59,14 @@ export interface ConnectOptions {
         readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
         /** The name that every node's certificate must have. Default: the host of the node's address. */
         readonly servername?: string | undefined
+        /** A client certificate with its chain, in PEM format. It logs the client in, unless there is another login. */
+        readonly cert?: string | Uint8Array | undefined
+        /** The unencrypted private key of `cert`, in PEM format. Default: the key in `cert`. */
+        readonly key?: string | Uint8Array | undefined
+        /** The path of a client certificate, instead of `cert`. The client reads the file again for each connection. */
+        readonly certFile?: string | undefined
+        /** The path of the key of `certFile`, which is read again with it. Default: `certFile`. */
+        readonly keyFile?: string | undefined
       }
     | undefined
   /**
@@ -61,6 +82,7 @@ const known: KnownOptions<ConnectOptions> = {
   user: true,
   password: true,
   token: true,
+  tokenFile: 'exact',
   nkeySeed: true,
   tls: true,
   openTelemetry: 'exact',
@@ -104,7 +126,7 @@ export function connect<Connection extends FabricConnection>(
  * follow `user:password@` or `token@`, percent-encoded. One login and one TLS setting apply to all nodes.
  *
  * Rejects with QUORATE_AUTHENTICATION if the login is refused, and with QUORATE_CONNECTION_FAILED if none of
- * the servers can be reached or verified. If a login is refused later, the client emits a process warning
+ * the servers can be reached or verified, or the token function gives no token. If a login is refused later, the client emits a process warning
  * and keeps trying.
  *
  * @example

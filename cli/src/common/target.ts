@@ -40,6 +40,8 @@ export interface Target {
   readonly source?: string
   /** The user that a credentials file names. */
   readonly user?: string | undefined
+  /** Set if a credentials file logs in with a certificate or a token file, which `user rotate` does not replace. */
+  readonly external?: 'certFile' | 'tokenFile' | undefined
   /** The certificates of the cluster's authority, if the command knows them. */
   readonly ca?: string | undefined
   /** The id of the cluster, if the source of the login names it. On a fabric it becomes the id that was found. */
@@ -84,9 +86,13 @@ async function loginOf(options: TargetOptions): Promise<TargetLogin | undefined>
 }
 
 function fileLogin(file: string): TargetLogin {
-  const { servers, user, ca, clusterId } = readCredentials(file, { readFileSync, statSync })
+  const content = readCredentials(file, { readFileSync, statSync })
+  const { servers, user, ca, clusterId, password, token, nkeySeed, tokenFile } = content
+  const hasSecret = (password ?? token ?? nkeySeed) !== undefined
+  const external = hasSecret ? undefined : tokenFile === undefined ? 'certFile' : 'tokenFile'
   // The client gets the path, so that a command which runs for a long time notices when the file is replaced.
-  return { kind: 'file', login: { credentials: file }, source: file, servers, user, ca, clusterId }
+  const login = { credentials: file }
+  return { kind: 'file', login, source: file, servers, user, external, ca, clusterId }
 }
 
 /** Removes users and passwords from a list of addresses. */
@@ -145,7 +151,7 @@ function grantAdvice({ message }: QuorateError): string | undefined {
 
 function adviceFor(
   error: QuorateError,
-  { kind, source, user, servers, via }: Target,
+  { kind, source, user, external, servers, via }: Target,
 ): string | undefined {
   if (error.code === 'QUORATE_PERMISSION') return kind === 'anonymous' ? logIn : grantAdvice(error)
   if (kind === 'owner' && error.message.includes('the node has no logins')) {
@@ -157,6 +163,9 @@ function adviceFor(
       const place = via ? 'on this fabric' : `at ${servers}, or pass --server HOST:PORT`
       return `check that ${source} belongs to the cluster ${place}; also check that the cluster secret has not been rotated since it was written`
     }
+    if (external !== undefined) {
+      return `check the ${external} that ${source} names; quorate user list --plan FILE shows which certificates and claims the users have`
+    }
     return `check that ${source ?? 'QUORATE_SERVER'} has current credentials; an admin can issue new ones with quorate user rotate ${user ?? 'USER'} --out FILE, and --plan FILE or --data DIR does that without a password`
   }
   if (isTlsFailure(error) && kind !== 'owner') {
@@ -167,6 +176,9 @@ function adviceFor(
       : `${logIn}; to trust the cluster's authority without these, set NODE_EXTRA_CA_CERTS=ca.pem`
   }
   if (error.code !== 'QUORATE_CONNECTION_FAILED') return undefined
+  if (error.message.includes('too many connections')) {
+    return `close other programs of this user, or ask an admin to raise its limit with quorate user quota ${user ?? 'USER'} --max-connections N`
+  }
   if (via) return fabricAdvice
   if (source === undefined) return undefined
   return 'check that the nodes are running, or name another node with --server HOST:PORT; if they run over NATS, add --fabric URL'

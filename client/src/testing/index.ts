@@ -26,3 +26,4 @@ export type { ByteLink, ByteLinkHandlers, ByteNetwork } from '../transport/byte-
 export { byteLinkOpener } from '../transport/byte-link.ts'
 export type { LinkSecurity } from '../transport/handshake.ts'
 export type { Link, LinkMessage, LinkOpener, RequestFailure } from '../transport/link.ts'
+export { TokenRenewal } from '../transport/token-renewal.ts'

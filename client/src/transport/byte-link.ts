@@ -16,9 +16,10 @@ import {
 import { FabricError, maxLargeFrameBytes, sizeLevel } from '@quorate/protocol/private'
 import {
   clusterIdIn,
-  handshakeError,
+  connectError,
   type Info,
   type LinkSecurity,
+  loginError,
   needsTls,
   TlsFailure,
   type TlsSettings,
@@ -32,6 +33,7 @@ import {
   type Replied,
   type RequestFailure,
 } from './link.ts'
+import { TokenLogin } from './token-login.ts'
 
 export interface ByteLink {
   /** True if the other end is on this machine's loopback interface. */
@@ -124,6 +126,7 @@ export function byteLinkOpener(
           const token = inboxToken?.() ?? random.integer('client/inbox', 2 ** 40).toString(36)
           link = new BytesLink(address, bytes, host, `_INBOX.${token}.`, security?.() ?? {}, {
             loggingIn: () => events.loggingIn?.(),
+            informed: (info) => events.informed?.(info),
             opened: (opened) => {
               if (pingIntervalMs !== undefined) opened.ping(pingIntervalMs)
               events.opened(opened)
@@ -141,6 +144,7 @@ export function byteLinkOpener(
 
 interface LinkEvents {
   loggingIn(): void
+  informed(info: Info): void
   opened(link: BytesLink): void
   closed(error?: Error): void
   /** Reports why the link is about to fail, such as an -ERR line from the other side. */
@@ -148,6 +152,8 @@ interface LinkEvents {
 }
 
 interface PendingRequest {
+  readonly subject: string
+  readonly timeoutMs: number
   readonly done: Replied
   timer: TimerHandle
 }
@@ -166,11 +172,14 @@ class BytesLink implements ChunkLink {
   readonly #pending = new Map<string, PendingRequest>()
   readonly #subscriptions = new Map<string, (message: LinkMessage) => void>()
   /** During the handshake, the state names what the link is waiting for. */
-  #state: 'info' | 'tls' | 'pong' | 'second-info' | 'open' | 'closed' = 'info'
+  #state: 'info' | 'tls' | 'token' | 'pong' | 'second-info' | 'open' | 'closed' = 'info'
   /** Whether the handshake includes TLS or a login, which a busy node may break off without an -ERR line. */
   #isLoggingIn = false
   /** While it is set, the link cannot open before the node has sent a second INFO for which it returns true. */
   #accepts: ((info: Info) => boolean) | undefined
+  /** The latest INFO of the node. */
+  #info: Info = {}
+  #tokenLogin: TokenLogin | undefined
   /** During the handshake, the timeout for the server's INFO line. After it, the timer for the next ping. */
   #timer: TimerHandle | undefined
   /** The number of pings sent since the last byte was received. */
@@ -249,10 +258,21 @@ class BytesLink implements ChunkLink {
   ): void {
     const token = String(this.#nextToken)
     this.#nextToken += 1
-    const timer = this.#host.setTimer(() => this.#finish(token, 'timeout', undefined), timeoutMs)
-    this.#pending.set(token, { done, timer })
+    this.#pending.set(token, { subject, timeoutMs, done, timer: this.#timeOut(token, timeoutMs) })
     if (this.#state === 'open') this.#publish(subject, this.#inbox + token, payload, headers)
     else this.#host.nextTurn(() => this.#finish(token, 'closed', undefined))
+  }
+
+  restartTimeouts(subjects: readonly string[]): void {
+    for (const [token, pending] of this.#pending) {
+      if (!subjects.includes(pending.subject)) continue
+      this.#host.clearTimer(pending.timer)
+      pending.timer = this.#timeOut(token, pending.timeoutMs)
+    }
+  }
+
+  #timeOut(token: string, timeoutMs: number): TimerHandle {
+    return this.#host.setTimer(() => this.#finish(token, 'timeout', undefined), timeoutMs)
   }
 
   subscribe(subject: string, receive: (message: LinkMessage) => void): () => void {
@@ -266,6 +286,7 @@ class BytesLink implements ChunkLink {
 
   close(): void {
     if (this.#state === 'closed') return
+    this.#tokenLogin?.stop()
     this.#bytes.end()
     this.#host.nextTurn(() => this.ended())
   }
@@ -275,6 +296,7 @@ class BytesLink implements ChunkLink {
     const wasOpen = this.#state === 'open'
     this.#state = 'closed'
     this.#stopTimer()
+    this.#tokenLogin?.stop()
     this.#parser.close()
     for (const token of [...this.#pending.keys()]) this.#finish(token, 'closed', undefined)
     if (wasOpen) this.#events.closed(error)
@@ -292,20 +314,24 @@ class BytesLink implements ChunkLink {
         info: (info) => this.#informed(info),
         msg: (delivery) => this.#delivered(delivery),
         ok: () => {},
-        error: (text) => {
-          if (this.opened) this.#events.refused(new Error(text))
-          else this.#fail(handshakeError(this.address, this.#security, text))
-        },
+        error: (text) => this.#errorReceived(text),
         ping: () => this.#bytes.write(natsWriter.pong()),
         pong: () => this.#ponged(),
         protocolError: (_kind, text) => {
           // The other end may be repeating the CONNECT line, which holds a secret.
-          const isPrivate = this.#isLoggingIn && !this.opened
+          const isPrivate = this.#tokenLogin !== undefined || (this.#isLoggingIn && !this.opened)
           this.#fail(new Error(isPrivate ? 'unreadable bytes' : `unreadable bytes: ${text}`))
         },
       },
       { maxPayloadBytes: maxLargeFrameBytes, maxControlLineBytes: maxControlLineBytes * 4 },
     )
+  }
+
+  #errorReceived(text: string): void {
+    const error = loginError(this.address, this.#security, text, () => this.#tokenLogin?.refused())
+    if (this.opened) this.#events.refused(error ?? new Error(text))
+    else if (this.#state === 'token' && error instanceof UndecidedLogin) this.#tokenLogin?.giveUp()
+    else this.#fail(error ?? connectError(text))
   }
 
   #fail(error: Error): void {
@@ -324,11 +350,13 @@ class BytesLink implements ChunkLink {
   }
 
   #informed(info: Info): void {
+    this.#info = info
     if (this.#state === 'info') {
       this.#step(() => this.#greeted(info))
       return
     }
     // A node sends INFO again after its first PONG, and whenever its cluster has changed.
+    this.#events.informed(info)
     const isAwaited = this.#state === 'second-info'
     if (this.#accepts === undefined || this.#accepts(info)) {
       this.#accepts = undefined
@@ -374,10 +402,26 @@ class BytesLink implements ChunkLink {
     else if (secretLogin !== undefined && tls === true) {
       throw new Error('the node cannot be verified, because it has no login by the cluster secret')
     }
-    this.#state = 'pong'
-    const fields = owner?.fields ?? login?.fields(info)
+    this.#state = 'token'
+    if (owner !== undefined || login === undefined) this.#connect(owner?.fields)
+    else if ('fields' in login) this.#connect(login.fields(info))
+    else {
+      this.#tokenLogin = new TokenLogin(login, this.#host, {
+        connect: (fields) => this.#connect(fields),
+        fail: (error) => this.#fail(error),
+        request: (...request) => this.request(...request),
+      })
+      this.#tokenLogin.start()
+    }
+  }
+
+  /** Sends the first CONNECT, or a later one that extends the login. */
+  #connect(fields: Info | undefined): void {
     this.#bytes.write(natsWriter.connect({ ...connectOptions, ...fields }))
-    this.#subscribe(`${this.#inbox}*`, (message) => this.#replied(message))
+    if (this.#state === 'token') {
+      this.#state = 'pong'
+      this.#subscribe(`${this.#inbox}*`, (message) => this.#replied(message))
+    }
     this.#bytes.write(natsWriter.ping())
   }
 
@@ -389,6 +433,7 @@ class BytesLink implements ChunkLink {
 
   #open(): void {
     this.#state = 'open'
+    this.#tokenLogin?.opened(this.#info)
     this.#events.opened(this)
   }
 

@@ -76,6 +76,8 @@ export interface Link {
     done: Replied,
     headers?: Readonly<Record<string, string>>,
   ): void
+  /** Gives each unanswered request on one of these subjects its whole timeout again. */
+  restartTimeouts?(subjects: readonly string[]): void
   /** Subscribes to a subject, and returns a function that unsubscribes. */
   subscribe(subject: string, receive: (message: LinkMessage) => void): () => void
   /** Closes the connection, after which the opener's `closed` callback is called. */
@@ -113,6 +115,8 @@ export interface LinkOpener {
       opening?(giveUp: () => void): void
       /** Called when the node has greeted, if a TLS handshake or a login follows. These can take several seconds. */
       loggingIn?(): void
+      /** Called with each INFO that follows the node's greeting, possibly before `opened`. */
+      informed?(info: Readonly<Record<string, unknown>>): void
       opened(link: Link): void
       /** `claimedClusterId` is the cluster id in the node's greeting, if there was one. Nothing has proven it. */
       failed(error: Error, claimedClusterId?: string): void

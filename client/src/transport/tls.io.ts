@@ -15,13 +15,14 @@ export function startTls(
   if (settings === 'unverified') {
     return connect({ socket, minVersion: 'TLSv1.3', rejectUnauthorized: false })
   }
-  const { ca, servername: name = host } = settings
+  const { ca, certificate, servername: name = host } = settings
   return connect({
     socket,
     host: name,
     // The server name of TLS must not be an IP address. Without one, the certificate is checked against `host`.
     ...(isIP(name) === 0 && { servername: name }),
     ...(ca !== undefined && trustOptions(ca)),
+    ...certificate?.pem(),
     minVersion: 'TLSv1.2',
     // Setting this keeps NODE_TLS_REJECT_UNAUTHORIZED from turning the verification off.
     rejectUnauthorized: true,

@@ -15,8 +15,21 @@ export interface LoginCredentials {
   readonly nkeySeed?: string
 }
 
-/** The content of a credentials file. It has exactly one secret. */
-export interface CredentialsFile extends LoginCredentials {
+/** The paths of files that another program keeps current. Invariant: there is no `keyFile` without a `certFile`. */
+export interface LoginFiles {
+  /** The file holds a token, such as that of a Kubernetes service account. */
+  readonly tokenFile?: string
+  /** The file holds a client certificate with its chain, in PEM format. */
+  readonly certFile?: string
+  /** The file holds the certificate's key. Without it, the key is in `certFile`. */
+  readonly keyFile?: string
+}
+
+/**
+ * The content of a credentials file. It has one secret or a `tokenFile`, a client certificate, or both. Its paths are
+ * relative to its own directory.
+ */
+export interface CredentialsFile extends LoginCredentials, LoginFiles {
   readonly servers?: readonly string[]
   /** The certificates of the authorities to trust, in PEM format. */
   readonly ca?: string
@@ -31,7 +44,7 @@ export interface Files {
 }
 
 const maxFileBytes = 1024 * 1024
-const secretNames = ['password', 'token', 'nkeySeed'] as const
+const secretNames = ['password', 'token', 'nkeySeed', 'tokenFile'] as const
 const remedy = 'create one with `quorate user add NAME --out FILE`'
 
 /** Reads and checks a credentials file. Throws QUORATE_INVALID_ARGUMENT with the cause if it cannot be used. */
@@ -40,10 +53,13 @@ export function readCredentials(path: string, files: Files): CredentialsFile {
     throw invalid('credentials must be the path of a file, not its content')
   }
   const refused = (problem: string) => invalid(`the credentials file ${path} ${problem}`)
-  const text = textOf(bytesOf(path, files, refused))
+  const text = fileText(fileBytes(path, files, refused))
   if (text.trim() === '') throw refused('is empty')
   if (text.includes('NATS USER JWT')) {
-    throw refused(`is a NATS .creds file, and quorate does not support JWTs; ${remedy}`)
+    throw refused(`is a NATS .creds file, which quorate does not support; ${remedy}`)
+  }
+  if (text.trimStart().startsWith('eyJ')) {
+    throw refused('holds only a token; write a credentials file that names this file as tokenFile')
   }
   const fields = readJson(s.dictionary(s.anything), text)
   if (fields instanceof Mismatch) {
@@ -55,7 +71,9 @@ export function readCredentials(path: string, files: Files): CredentialsFile {
   }
   const { servers, ca, clusterId } = fields
   const login = loginOf(fields, (problem) => refused(`is not valid: ${problem}`))
-  if (login === undefined) throw refused(`has no password, token or nkeySeed; ${remedy}`)
+  if (login === undefined) {
+    throw refused(`has no password, token or nkeySeed, and no tokenFile or certFile; ${remedy}`)
+  }
   if (isGiven(servers) && !matches(s.list(someText), servers)) {
     throw refused('is not valid: servers must be an array of addresses')
   }
@@ -72,20 +90,31 @@ export function readCredentials(path: string, files: Files): CredentialsFile {
   }
 }
 
-/** Returns the login among `fields`, or undefined if they name neither a user nor a secret. */
+type LoginFields = LoginCredentials & LoginFiles
+
+/** Returns the login among `fields`, or undefined if they name no user, secret or file. It opens no file. */
 export function loginOf(
-  fields: { readonly [Name in keyof LoginCredentials]?: unknown },
+  fields: { readonly [Name in keyof LoginFields]?: unknown },
   refused: (problem: string) => Error,
-): LoginCredentials | undefined {
-  const login: { -readonly [Name in keyof LoginCredentials]: string } = {}
-  for (const name of ['user', ...secretNames] as const) {
+): LoginFields | undefined {
+  const login: { -readonly [Name in keyof LoginFields]: string } = {}
+  for (const name of ['user', ...secretNames, 'certFile', 'keyFile'] as const) {
     const value = fields[name]
     if (isText(value)) login[name] = value
     else if (isGiven(value)) throw refused(`${name} must be a non-empty string`)
   }
   const secrets = secretNames.filter((name) => name in login)
   if (secrets.length > 1) throw refused(`only one of ${secrets.join(' and ')} may be given`)
-  if (secrets.length === 0) {
+  for (const name of ['tokenFile', 'certFile', 'keyFile'] as const) {
+    // A later error would show the path, and with it the secret.
+    if (/-----BEGIN|^\s*eyJ[\w-]+\.[\w-]+\.|\n/.test(login[name] ?? '')) {
+      throw refused(`${name} must be the path of a file, not its content`)
+    }
+  }
+  if (login.keyFile !== undefined && login.certFile === undefined) {
+    throw refused('keyFile needs a certFile')
+  }
+  if (secrets.length === 0 && login.certFile === undefined) {
     if (login.user === undefined) return undefined
     throw refused('user needs a password, a token or an nkeySeed')
   }
@@ -102,7 +131,12 @@ export function loginOf(
   return login
 }
 
-function bytesOf(path: string, files: Files, refused: (problem: string) => Error): Uint8Array {
+/** Reads a small file. If that fails, it throws the error that `refused` makes of words such as "does not exist". */
+export function fileBytes(
+  path: string,
+  files: Files,
+  refused: (problem: string) => Error,
+): Uint8Array {
   let problem: string
   try {
     const stats = files.statSync(path)
@@ -117,7 +151,7 @@ function bytesOf(path: string, files: Files, refused: (problem: string) => Error
 }
 
 /** Decodes UTF-8, or the UTF-16 that Windows PowerShell writes. The decoder drops a byte order mark. */
-function textOf(bytes: Uint8Array): string {
+export function fileText(bytes: Uint8Array): string {
   return new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8').decode(
     bytes,
   )

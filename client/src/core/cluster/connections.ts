@@ -11,10 +11,11 @@ import {
   type NodeAddress,
   QuorateError,
 } from '@quorate/protocol'
-import { TlsFailure, UndecidedLogin } from '../../transport/handshake.ts'
+import { BlockedLogin, TlsFailure, UndecidedLogin } from '../../transport/handshake.ts'
 import { type Link, type Replied, takesChunks } from '../../transport/link.ts'
 import { RetryBackoff } from '../base/backoff.ts'
 import type { CoreEnvironment } from '../base/environment.ts'
+import { NodeQuotas } from './node-quotas.ts'
 import { isLeaderEvent, parseJson } from './reply.ts'
 
 export interface ConnectionsListener {
@@ -58,6 +59,7 @@ interface Peer {
 }
 
 export class Connections {
+  readonly quotas: NodeQuotas
   readonly #environment: CoreEnvironment
   readonly #listener: ConnectionsListener
   readonly #seeds: readonly string[]
@@ -79,6 +81,7 @@ export class Connections {
     listener: ConnectionsListener,
   ) {
     this.#environment = environment
+    this.quotas = new NodeQuotas(environment)
     this.#seeds = seeds
     this.#listener = listener
   }
@@ -101,11 +104,12 @@ export class Connections {
     return [...this.#peers.values()].filter((peer) => peer.state === 'open').map((p) => p.address)
   }
 
-  /** Returns the error with which a node refused the latest login, unless a link is open. */
+  /** Returns why the latest login was refused or has to wait, unless a link is open. */
   get refusedLogin(): QuorateError | undefined {
     const peers = [...this.#peers.values()]
     if (peers.some(({ state }) => state === 'open')) return undefined
-    return peers.map(({ lastError }) => lastError).find(isRefusedLogin)
+    const blocked = peers.filter(({ lastError }) => lastError instanceof BlockedLogin)
+    return refusalAmong(peers) ?? (blocked.length > 0 ? connectionFailure(blocked) : undefined)
   }
 
   /** Returns the address at which clients reach a node, or undefined if no node has reported it yet. */
@@ -296,6 +300,11 @@ export class Connections {
         const error = () => new UndecidedLogin(`not logged in after ${loginTimeoutMs} ms`)
         if (current()) failAfter(loginTimeoutMs, error)
       },
+      informed: (info) => {
+        if (!current()) return
+        this.#heard(peer, generation)
+        this.quotas.informed(peer.address, info, peer.link)
+      },
       opened: (link) => {
         const foreign = current() ? this.#foreign(link) : undefined
         if (foreign !== undefined) {
@@ -399,7 +408,7 @@ export class Connections {
       return
     }
     if (isRefusedLogin(error)) this.#warnOfLogin(error.code, error.message)
-    else if (error instanceof TlsFailure) {
+    else if (isExplained(error)) {
       this.#warnOfLogin(
         'QUORATE_CONNECTION_FAILED',
         `no connection to ${peer.address}: ${error.message}`,
@@ -428,14 +437,12 @@ export class Connections {
   #startFailed(): void {
     const peers = [...this.#peers.values()]
     if (peers.some((peer) => peer.state !== 'waiting' && peer.state !== 'closed')) return
-    const refused = this.refusedLogin
+    const refused = refusalAmong(peers)
     if (refused === undefined && peers.some(({ wanted }) => wanted)) return
-    const tried = failuresText(peers)
     const started = this.#started
     this.#started = undefined
     for (const peer of peers) this.#reset(peer)
-    const cause = peers[0]?.lastError
-    started?.(refused ?? new QuorateError('QUORATE_CONNECTION_FAILED', tried, { cause }))
+    started?.(refused ?? connectionFailure(peers))
   }
 
   /**
@@ -478,12 +485,26 @@ function isRefusedLogin(
   return error instanceof QuorateError && error.code === 'QUORATE_AUTHENTICATION'
 }
 
-/** Lists the addresses with their errors. A failure of TLS has a long text, so addresses that share one are joined. */
+function refusalAmong(peers: readonly Peer[]): QuorateError | undefined {
+  return peers.map(({ lastError }) => lastError).find(isRefusedLogin)
+}
+
+/** Returns true for a failure whose text names a cause that the user may have to fix. */
+function isExplained(error: Error | undefined): error is TlsFailure | BlockedLogin {
+  return error instanceof TlsFailure || error instanceof BlockedLogin
+}
+
+function connectionFailure(peers: readonly Peer[]): QuorateError {
+  const cause = peers[0]?.lastError
+  return new QuorateError('QUORATE_CONNECTION_FAILED', failuresText(peers), { cause })
+}
+
+/** Lists the addresses with their errors. An explained failure has a long text, so addresses that share one are joined. */
 function failuresText(peers: readonly Peer[]): string {
   const failures = new Map<string, { addresses: string[]; reason: string }>()
   for (const { address, lastError } of peers) {
     const reason = lastError?.message ?? 'closed'
-    const key = lastError instanceof TlsFailure ? reason : address
+    const key = isExplained(lastError) ? reason : address
     failures.set(key, { addresses: [...(failures.get(key)?.addresses ?? []), address], reason })
   }
   return [...failures.values()]
