@@ -59,6 +59,7 @@ jobs:
           - sim-zones
           - sim-backup
           - sim-journal
+          - sim-quotas
     env:
       KIND: ${{ matrix.kind }}
       # Each run has its own range of 100,000 seeds.

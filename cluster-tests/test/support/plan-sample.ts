@@ -61,6 +61,7 @@ export function expectSampleToPass(kind: PlanKind): void {
     expect(result.kafka?.['Produce NONE']).toBeGreaterThan(0)
     expect(result.kafka?.['mirrored lags']).toBeGreaterThan(0)
   }
+  if (kind === 'sim-quotas') expect(result.quotas?.['renewals']).toBeGreaterThan(0)
   if (kind === 'sim-zones') expect(result.zoneOutages).toBe(3)
   if (kind === 'sim-combined') expect(result.combined?.['handled']).toBeGreaterThan(0)
 }

@@ -13,6 +13,7 @@ import { apiSubject, QuorateError, type Verb } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { limitsOf } from '../../simulator/plan/plan-limits.ts'
 import { ClientLinkFaults } from './client-link-faults.ts'
+import { securityOf } from './client-security.ts'
 
 /** One process of the client. */
 interface Incarnation {
@@ -118,7 +119,7 @@ export class SimulatedClient {
     const host = simulation.host(this.name, clocks)
     const network = this.#cluster.clientNetwork(host)
     const opener = byteLinkOpener(network, host, this.#random, {
-      security: () => ({ secretLogin: this.#cluster.login }),
+      security: securityOf(this.#cluster, host),
     })
     const core = clientCore({
       servers: this.#servers,

@@ -26,6 +26,8 @@ export const planKindTable = {
   'sim-consumers': 'plans of sim-kafka with the consumer protocol of KIP-848 and large records',
   'sim-journal':
     'plans of other kinds with a continuous backup, of which a random point is restored',
+  'sim-quotas':
+    'plans of other kinds whose clients log in with expiring tokens or certificates, under quotas',
 } as const satisfies Readonly<Record<string, string>>
 
 export type PlanKind = keyof typeof planKindTable

@@ -22,6 +22,7 @@ import { membershipPlans } from './membership-plans.ts'
 import { mistakePlans } from './mistake-plans.ts'
 import { mixedPlans } from './mixed-plans.ts'
 import { type PlanKind, planKinds } from './plan-kinds.ts'
+import { kindsUnderQuotas, quotaSceneOf, withQuotas } from './quota-plans.ts'
 import { hasRecovery, withRecovery } from './recovery-plans.ts'
 import { shapedPlans } from './shaped-plans.ts'
 import { soakPlans } from './soak-plans.ts'
@@ -45,6 +46,7 @@ type Overlay =
   | 'sim-streams'
   | 'sim-consumers'
   | 'sim-journal'
+  | 'sim-quotas'
 
 const drawings: Readonly<Record<Exclude<PlanKind, Overlay>, Drawing>> = {
   sim: planArbitrary,
@@ -110,6 +112,8 @@ function drawnPlan(seed: number, kind: PlanKind = 'sim'): Plan {
     return journalSceneOf(seed) ?? draw(withJournal(basePlanOfSeed(seed, kind)), seed)
   if (kind === 'sim-kafka')
     return kafkaSceneOf(seed) ?? draw(withKafka(planInTurn(seed, kindsUnderKafka), seed), seed)
+  if (kind === 'sim-quotas')
+    return quotaSceneOf(seed) ?? draw(withQuotas(planInTurn(seed, kindsUnderQuotas)), seed)
   if (kind === 'sim-streams') {
     const kafkaPlan = (): Plan => drawnPlan(seed + seedsApart, 'sim-kafka')
     return draw(streamsPlans(seed, kafkaPlan), seed)

@@ -11,6 +11,7 @@ import { journalFeature } from './journal-run.ts'
 import { kafkaFeature } from './kafka-run.ts'
 import { largeFeature } from './large-traffic.ts'
 import { mistakeFeature } from './mistake-run.ts'
+import { quotaFeature } from './quota-run.ts'
 import { remadeTopicFeature } from './remade-topics.ts'
 import { timerFeature } from './timer-traffic.ts'
 import { searchFeature } from './timestamp-searches.ts'
@@ -33,6 +34,7 @@ export const allFeatures: FeatureList = {
     compactionFeature,
     zoneFeature,
     largeFeature,
+    quotaFeature,
     backupFeature,
     journalFeature,
     searchFeature,

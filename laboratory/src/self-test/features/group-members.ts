@@ -21,6 +21,7 @@ import {
   type PlanGroup,
   passingValue,
 } from '../../simulator/plan/plan-consumers.ts'
+import { securityOf } from '../clients/client-security.ts'
 import type { SimulatedClient } from '../clients/simulated-client.ts'
 import type { Workload } from '../workloads/workload.ts'
 
@@ -255,7 +256,7 @@ export class PlainMember {
       this.#host,
       simulation.random,
       {
-        security: () => ({ secretLogin: cluster.login }),
+        security: securityOf(cluster, this.#host),
       },
     )
   }

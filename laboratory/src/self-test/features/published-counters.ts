@@ -18,6 +18,8 @@ export interface PublishedCounters {
   readonly combined?: Readonly<Record<string, number>>
   /** In a fault plan with users, how many changes of each kind were confirmed, and how many logins were judged. */
   readonly users?: Readonly<Record<string, number>>
+  /** In a fault plan with quotas, how many logins were renewed, users throttled, and limits changed. */
+  readonly quotas?: Readonly<Record<string, number>>
   /** In a fault plan with timers, how many calls of each kind had each outcome, and how many records fired. */
   readonly timers?: Readonly<Record<string, number>>
   /** In a fault plan with backups, how many backups, recoveries and restores of each kind were checked. */

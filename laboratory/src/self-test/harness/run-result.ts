@@ -71,7 +71,8 @@ const countedAcks = 100
 export function counts(result: RunSummary): boolean {
   const enough = result.simulatedMs >= countedMs && result.acked >= countedAcks
   const lacksPoint = result.backup?.['journals'] === 1 && !result.backup['restored points']
-  return enough && effects(result) > 0 && !lacksPoint
+  const lacksQuotas = ['renewals', 'throttled users'].some((name) => result.quotas?.[name] === 0)
+  return enough && effects(result) > 0 && !lacksPoint && !lacksQuotas
 }
 
 /** Returns the total number of steps that took effect. */

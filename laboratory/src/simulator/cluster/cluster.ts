@@ -260,11 +260,11 @@ export class SimulatedCluster implements Aim {
   }
 
   /**
-   * The login of clients. In a fault plan with users or TLS it proves the cluster secret, which no lock shuts out, and
+   * The login of clients. In a fault plan with users, quotas or TLS it proves the cluster secret, which no lock shuts out, and
    * which needs no verified certificate.
    */
   get login(): SecretLogin | undefined {
-    if (this.plan.users === undefined && !this.isStrict) return undefined
+    if (!this.plan.users && !this.plan.quotas && !this.isStrict) return undefined
     return ownerLogin([this.clusterPlan.secret], () => 'simulated', false)
   }
 

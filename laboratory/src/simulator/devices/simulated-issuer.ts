@@ -78,6 +78,10 @@ export function expiryOf(token: string): number {
   return Number(decode(token.split('.')[1] ?? '')['exp']) * 1000
 }
 
+export function subjectOf(token: string): string {
+  return String(decode(token.split('.')[1] ?? '')['sub'])
+}
+
 function encode(value: object): string {
   return Buffer.from(JSON.stringify(value)).toString('base64url')
 }

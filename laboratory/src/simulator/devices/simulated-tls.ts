@@ -25,14 +25,21 @@ export function simulatedClientCertificate(content: Partial<ClientCertificate>):
 }
 
 /** The settings with which a client starts TLS. */
-export type ClientTlsSettings = { readonly ca?: unknown; readonly cert?: unknown } | 'unverified'
+export type ClientTlsSettings =
+  | {
+      readonly ca?: unknown
+      readonly cert?: string | undefined
+      readonly certificate?: { pem(): { readonly cert: unknown } } | undefined
+    }
+  | 'unverified'
 
 /** The side that a link takes in a handshake. Unlike a node, a client may dial with a certificate. */
 export type SimulatedTlsSide = TlsSide | { readonly clientCertificate: string }
 
-/** Returns the side of a client. Its setting `cert`, if it has one, must come from `simulatedClientCertificate`. */
+/** Returns the side of a client. Its certificate, if it has one, must come from `simulatedClientCertificate`. */
 export function clientSide(settings: ClientTlsSettings): SimulatedTlsSide {
-  const cert = settings === 'unverified' ? undefined : settings.cert
+  const cert =
+    settings === 'unverified' ? undefined : (settings.certificate?.pem().cert ?? settings.cert)
   return cert === undefined ? 'dial' : { clientCertificate: String(cert) }
 }
 

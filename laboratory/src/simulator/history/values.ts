@@ -19,6 +19,12 @@ export function valueMark(value: string): string {
   return value.slice(0, value.indexOf('>') + 1)
 }
 
+/** Returns the total size of all values that occur in the bytes. */
+export function valueBytesIn(bytes: Uint8Array): number {
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1')
+  return (text.match(/<p\d+-\d+>\.*/g) ?? []).reduce((sum, { length }) => sum + length, 0)
+}
+
 const markStart = Buffer.from('<p')
 const markEnd = '>'.charCodeAt(0)
 const markBytesMax = 32

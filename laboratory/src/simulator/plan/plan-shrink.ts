@@ -36,6 +36,7 @@ import {
   usualTiming,
 } from './plan-menu.ts'
 import { tameMistake } from './plan-mistake.ts'
+import { tameQuotas } from './plan-quotas.ts'
 import { tameHeld } from './plan-senders.ts'
 import { type TableName, tableNames } from './plan-tables.ts'
 import { tameTimers } from './plan-timers.ts'
@@ -204,6 +205,7 @@ function inSection<
     | 'compaction'
     | 'consumerProtocol'
     | 'large'
+    | 'quotas'
     | 'kafka',
 >(section: Name, tame: Partial<NonNullable<Plan[Name]>>): ((plan: Plan) => Plan)[] {
   return Object.entries(tame).map(
@@ -245,6 +247,7 @@ const combinedTamings: readonly ((plan: Plan) => Plan)[] = [
 const tamings: readonly ((plan: Plan) => Plan)[] = [
   ({ large: _, ...plan }) => plan,
   ...inSection('large', tameLarge),
+  ...inSection('quotas', tameQuotas),
   ...inSection('backup', tameBackup),
   ...inSection('journal', tameJournal),
   ...inSection('kafka', tameKafka),

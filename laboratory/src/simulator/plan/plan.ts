@@ -21,6 +21,7 @@ import { kafkaFields, type PlanKafka } from './plan-kafka.ts'
 import { largeFields, type PlanLarge } from './plan-large.ts'
 import { limitFields, type PlanLimits } from './plan-limits.ts'
 import { mistakeFields, type PlanMistake } from './plan-mistake.ts'
+import { type PlanQuotas, quotaFields } from './plan-quotas.ts'
 import { heldFields, type PlanHeld } from './plan-senders.ts'
 import { type PlanTables, tableFields } from './plan-tables.ts'
 import { type PlanTimers, timerFields } from './plan-timers.ts'
@@ -167,6 +168,8 @@ const planFields = {
   combined: s.optional(combinedSchema),
   /** Changes of users and of the lock. With them, the other clients log in with the cluster secret. Defaults to none. */
   users: s.optional(section<PlanUsers>(userFields)),
+  /** Makes the clients log in as users with expiring tokens or certificates, under changing quotas. Defaults to none. */
+  quotas: s.optional(section<PlanQuotas>(quotaFields)),
   /** Named timers, schedules and delayed sends in transactions, on a topic of their own. Defaults to none. */
   timers: s.optional(section<PlanTimers>(timerFields)),
   /** Kafka clients that use the topic beside the native ones. Defaults to none. */
@@ -266,6 +269,13 @@ function sectionsProblem(plan: Plan): string | undefined {
     return '"compaction" needs "kafka", which has the settings of its Kafka reader'
   if (plan.large && !plan.kafka)
     return '"large" needs "kafka", which has the settings of its Kafka clients'
+  if (plan.quotas && (plan.users || backup || plan.mistake))
+    return '"quotas" cannot be used with "users", "backup" or "mistake", because it creates its own users once'
+  if (
+    plan.quotas &&
+    (settings.calendarSpeed || combined?.upgradeAtMs || plan.consumerProtocol?.upgrades)
+  )
+    return '"quotas" cannot be used with "settings.calendarSpeed", "combined.upgradeAtMs" or "consumerProtocol.upgrades"'
   if (backup && backup.loss !== losses.none && nodes === 1)
     return '"backup.loss" needs 3 or 5 nodes, so that one of them survives'
   if (plan.journal && !backup) return '"journal" needs "backup", which has its restores'

@@ -15,6 +15,7 @@ import type { SimulatedCluster } from '../../../simulator/cluster/cluster.ts'
 import type { PolledRecord } from '../../../simulator/history/event.ts'
 import { topicName } from '../../../simulator/plan/plan.ts'
 import type { PlanKafka } from '../../../simulator/plan/plan-kafka.ts'
+import { type UserLogin, userLoginOf } from '../client-security.ts'
 import { BrokerConnection, type ResponseTo } from './connection.ts'
 
 /** The outcome of a send. A number is the offset at which the record was acknowledged. */
@@ -52,6 +53,8 @@ const lateDelaysMs = [20, 200, 1_000, lateMsMax]
 /** The minimum request timeout once the faults are over, so that a slow cluster is not mistaken for a stuck one. */
 const calmTimeoutMs = 10_000
 const connectTimeoutMs = 1_000
+/** The first version of SaslAuthenticate whose response has the lifetime of the login. */
+const lifetimeVersion = 1
 
 const errorNames = new Map<number, string>(
   Object.entries(kafkaErrors).map(([name, code]) => [code, name]),
@@ -91,6 +94,8 @@ export class SimulatedKafkaClient {
   #leaders = new Map<string, number[]>()
   #refreshAtMs = 0
   #coordinator: string | undefined
+  /** The latest token that the issuer has given this client. */
+  #token: string | undefined
   #isClosed = false
 
   constructor(
@@ -148,11 +153,22 @@ export class SimulatedKafkaClient {
     if (delayMs > timeoutMs) this.stage.count('requests after their timeout')
     const sentMs = cluster.simulation.nowMs
     const response = yield* connection.request({ api, version }, body, { timeoutMs, delayMs })
+    this.#noteThrottle(connection, response)
     if (cluster.traced) {
       const sent = { client: this.name, to: connection.address, sentMs, delayMs }
       cluster.trace(`call.${api}`, { ...sent, body: shown(body), response: shown(response) })
     }
     return response
+  }
+
+  /** Obeys most throttle times, as newer clients do. Older ones send at once, and the node must hold them back. */
+  #noteThrottle(connection: BrokerConnection, response: object | undefined): void {
+    const { throttleTimeMs = 0 } = (response ?? {}) as { readonly throttleTimeMs?: number }
+    if (throttleTimeMs === 0) return
+    this.stage.count('throttled responses')
+    if (this.draw('obeys', 4) > 0)
+      connection.throttledUntilMs =
+        this.host.monotonicMs() + Math.min(throttleTimeMs, calmTimeoutMs)
   }
 
   /** Returns the name of an error code, and reports a violation unless it is one of `handled`. */
@@ -185,16 +201,55 @@ export class SimulatedKafkaClient {
    */
   *connect(address: string, purpose: 'data' | 'group' = 'data'): Task<BrokerConnection> {
     const known = this.#connections.get(`${purpose} ${address}`)
+    const quietMs = (known?.throttledUntilMs ?? 0) - this.host.monotonicMs()
+    if (quietMs > 0) yield* sleep(quietMs)
+    if (known?.isOpen && known.renewAtMs <= this.host.monotonicMs()) yield* this.#logIn(known)
     if (known?.isOpen) return known
     const connection = new BrokerConnection(address, this.#timers)
     this.#connections.set(`${purpose} ${address}`, connection)
     yield* connection.open(this.#network, connectTimeoutMs)
-    if (this.stage.cluster.plan.users === undefined) return connection
-    yield* this.request(connection, 'SaslHandshake', { mechanism: 'PLAIN' })
-    const authBytes = Buffer.from(`\0${kafkaUser.name}\0${kafkaUser.token}`)
-    const login = yield* this.request(connection, 'SaslAuthenticate', { authBytes })
-    this.status('SaslAuthenticate', login?.errorCode, [])
+    yield* this.#logIn(connection)
     return connection
+  }
+
+  *#logIn(connection: BrokerConnection): Task {
+    const { cluster } = this.stage
+    const login = userLoginOf(cluster, this.host.name)
+    if (login?.cert !== undefined) yield* connection.secure(login.cert, connectTimeoutMs)
+    else if (login !== undefined) yield* this.#logInWithToken(connection, login)
+    else if (cluster.plan.users !== undefined) {
+      yield* this.request(connection, 'SaslHandshake', { mechanism: 'PLAIN' })
+      const authBytes = Buffer.from(`\0${kafkaUser.name}\0${kafkaUser.token}`)
+      const response = yield* this.request(connection, 'SaslAuthenticate', { authBytes })
+      this.status('SaslAuthenticate', response?.errorCode, [])
+    }
+  }
+
+  /** Logs in, or renews the login. While the issuer is down, it presents its latest token, even if that has expired. */
+  *#logInWithToken(connection: BrokerConnection, login: UserLogin): Task {
+    this.#token = login.newToken() ?? this.#token
+    const token = this.#token
+    if (token === undefined) return connection.close()
+    const fromMs = this.host.monotonicMs()
+    const handshake = yield* this.request(connection, 'SaslHandshake', { mechanism: 'OAUTHBEARER' })
+    this.status('SaslHandshake', handshake?.errorCode, [])
+    const authenticate = (text: string) =>
+      this.request(
+        connection,
+        'SaslAuthenticate',
+        { authBytes: Buffer.from(text) },
+        0,
+        lifetimeVersion,
+      )
+    let response = yield* authenticate(`n,,\x01auth=Bearer ${token}\x01\x01`)
+    // A refusal begins with a challenge, which the client must acknowledge (RFC 7628).
+    if (response?.errorCode === kafkaErrors.NONE && response.authBytes.byteLength > 0)
+      response = yield* authenticate('\x01')
+    const excused: KafkaStatus[] = login.mayHaveExpired(token) ? ['SASL_AUTHENTICATION_FAILED'] : []
+    if (this.status('SaslAuthenticate', response?.errorCode, excused) !== 'NONE' || !response)
+      return connection.close()
+    if (response.sessionLifetimeMs <= 0) this.report('is not told when its login expires')
+    connection.renewAtMs = fromMs + response.sessionLifetimeMs / 2
   }
 
   /**

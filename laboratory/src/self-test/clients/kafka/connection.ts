@@ -13,6 +13,7 @@ import { writeRequest } from '@quorate/node/doors/kafka/wire/writer'
 import { invariant } from '@quorate/node/observe/invariants'
 import { type Task, type TaskHost, waitFor } from '@quorate/node/scheduling/task'
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
+import { certificateSettings } from '../client-security.ts'
 
 type Link = Parameters<Parameters<ByteNetwork['connect']>[2]>[0]
 
@@ -23,6 +24,10 @@ const lengthBytes = 4
 
 export class BrokerConnection {
   readonly address: string
+  /** The time from which the login is due to be renewed (KIP-368). */
+  renewAtMs = Number.POSITIVE_INFINITY
+  /** The time until which the node has asked the client to send nothing (KIP-219). */
+  throttledUntilMs = 0
   readonly #host: TaskHost
   /** The requests that wait for their response, oldest first. */
   readonly #waiting: ((frame: Chunks | undefined) => void)[] = []
@@ -55,6 +60,23 @@ export class BrokerConnection {
       network.connect(this.address, { data: (chunk) => this.#receive(chunk), closed }, (link) => {
         this.#link = link
         if (this.#isClosed) link.destroy()
+        this.#host.after(0, resume)
+      })
+    })
+  }
+
+  /** Starts TLS with a client certificate, and waits until the handshake is over, has failed or has timed out. */
+  secure(cert: string, timeoutMs: number): Task {
+    return waitFor((resume) => {
+      let isSecured = false
+      this.#host.after(this.isOpen ? timeoutMs : 0, () => {
+        if (isSecured) return
+        this.close()
+        resume()
+      })
+      if (!this.isOpen) return
+      this.#link?.secure?.(certificateSettings(cert), () => {
+        isSecured = true
         this.#host.after(0, resume)
       })
     })

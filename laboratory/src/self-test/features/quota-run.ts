@@ -1,0 +1,225 @@
+// Runs a fault plan's clients as users with expiring logins, while an administrator changes their quotas and the issuer
+// has outages. This feature sends no records of its own. The other features check that nothing is lost, repeated or left
+// undelivered, and quota-ledger.ts checks what the nodes serve.
+
+import type { NodeEnvironment } from '@quorate/node/config/node-environment'
+import type { Verb } from '@quorate/protocol'
+import type { AccessChange, Grant, QuotaChange, UserSetRequest } from '@quorate/protocol/private'
+import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import { QuotaWitness } from '../../simulator/cluster/quota-witness.ts'
+import {
+  type PlanQuotas,
+  readerUser,
+  serviceUsers,
+  usesCertificate,
+} from '../../simulator/plan/plan-quotas.ts'
+import { checkSendFailures } from '../checkers/send-failures.ts'
+import { SimulatedClient } from '../clients/simulated-client.ts'
+import type { Workload } from '../workloads/workload.ts'
+import type { Feature, FeatureContext, FeatureCounters, FeatureHooks, RunStep } from './feature.ts'
+
+const users = [...serviceUsers, readerUser]
+const grants: readonly Grant[] = [
+  { right: 'produce', on: '>' },
+  { right: 'consume', on: '>' },
+  { right: 'group', on: '*' },
+  { right: 'transactional-id', on: '*' },
+]
+const options = { deadlineMs: 8_000, repeatable: true }
+const askAgainMs = 200
+const pollMs = 100
+/** After the faults, the rates stay at this multiple of the lowest one, so that the backlogs drain under a quota. */
+const healedRates = 32
+const rateMultiples = [1, 1, 2, 8]
+const connectionLimits = [1, 2, 4]
+const diskCaps = [1, 100_000]
+/** The pauses between the issuer's outages last up to this many lifetimes of a token. */
+const outagePauseTokens = 4
+
+/** A request of the administrator. */
+type Change = readonly [Verb, object]
+
+export const quotaFeature: Feature = (context) =>
+  context.plan.quotas && new QuotaRun(context, context.plan.quotas)
+
+class QuotaRun implements FeatureHooks {
+  readonly witness: QuotaWitness
+  readonly #cluster: SimulatedCluster
+  readonly #workload: Workload
+  readonly #plan: PlanQuotas
+  /** The administrator, which logs in with the cluster secret. */
+  readonly #admin: SimulatedClient
+  #isLocked = false
+  #isRunning = false
+  /** The time from which a fault, an outage, a limit on connections or a disk cap may make a send fail. */
+  #disturbedFromMs = Number.POSITIVE_INFINITY
+
+  constructor({ cluster, workload }: FeatureContext, plan: PlanQuotas) {
+    this.witness = cluster.witness(QuotaWitness)
+    this.#cluster = cluster
+    this.#workload = workload
+    this.#plan = plan
+    this.#admin = new SimulatedClient('quotas', cluster)
+    this.#admin.connect()
+    this.#insist(
+      [
+        ...users.map((name) => ['user-set', this.#newUser(name)] as const),
+        ['lock', { locked: true, force: true }],
+      ],
+      () => {
+        this.#isLocked = true
+      },
+    )
+  }
+
+  nodeEnvironment(node: string, given: NodeEnvironment): Partial<NodeEnvironment> {
+    return this.witness.environment(node, given)
+  }
+
+  isReadyFor(step: RunStep): boolean {
+    return step !== 'topic' || this.#isLocked
+  }
+
+  start(): void {
+    const { simulation, plan } = this.#cluster
+    this.#isRunning = true
+    this.#disturbedFromMs = simulation.nowMs + Math.min(...plan.steps.map(({ atMs }) => atMs))
+    const { rate } = this.#plan
+    this.#insist([['default-quota', { quota: { produceRate: rate, consumeRate: rate } }]], () =>
+      this.#changeLater(),
+    )
+    if (this.#plan.outageMs > 0) this.#planOutage()
+  }
+
+  stop(): void {
+    this.#isRunning = false
+    this.witness.issuer.isDown = false
+  }
+
+  check(): readonly string[] {
+    this.witness.checkConnections()
+    const { history } = this.#workload
+    return [...this.witness.violations, ...checkSendFailures(history, this.#disturbedFromMs)]
+  }
+
+  counters(): FeatureCounters {
+    const { tally, throttledUsers, issuer } = this.witness
+    return {
+      quotas: {
+        ...tally,
+        'throttled users': throttledUsers,
+        'unchecked tokens': issuer.counts.unchecked,
+      },
+    }
+  }
+
+  #newUser(name: string): UserSetRequest {
+    const credential = usesCertificate(this.#plan, name)
+      ? ({ kind: 'certificate', id: name } as const)
+      : ({ kind: 'oidc', claim: 'sub', value: name } as const)
+    const rights =
+      name === readerUser
+        ? ({ role: 'admin' } as const)
+        : ({ role: 'operator', grant: grants } as const)
+    return { name, create: true, credential, ...rights }
+  }
+
+  /** Changes one limit after another until the faults end, and then sets the limits under which the cluster must finish. */
+  #changeLater(): void {
+    const { changeEveryMs, rate } = this.#plan
+    const dueMs = this.#admin.host.monotonicMs() + changeEveryMs
+    const poll = (): void => {
+      if (!this.#isRunning) {
+        const quota = {
+          produceRate: healedRates * rate,
+          consumeRate: healedRates * rate,
+          maxConnections: 'unlimited',
+          maxDiskBytes: 'unlimited',
+        }
+        this.#insist(
+          users.map((name) => ['user-set', { name, quota }]),
+          () => {},
+        )
+      } else if (this.#admin.host.monotonicMs() < dueMs) this.#admin.host.setTimer(poll, pollMs)
+      else this.#insist([this.#drawChange()], () => this.#changeLater())
+    }
+    poll()
+  }
+
+  #drawChange(): Change {
+    const { rate, connections, diskCaps: hasDiskCaps } = this.#plan
+    const rates = rateMultiples.map((multiple) => multiple * rate)
+    const menus: [keyof QuotaChange, readonly number[]][] = [
+      ['produceRate', rates],
+      ['consumeRate', rates],
+    ]
+    if (connections === 1) menus.push(['maxConnections', connectionLimits])
+    if (hasDiskCaps === 1) menus.push(['maxDiskBytes', diskCaps])
+    const [limit, numbers] = this.#pick('limit', menus)
+    const value = this.#pick('value', [...numbers, 'unlimited', 'default'])
+    const name = this.#pick('user', [...users, undefined])
+    if (numbers !== rates && typeof value === 'number') this.#disturb()
+    this.witness.count(`changes of ${limit}`)
+    const quota = { [limit]: value }
+    return name === undefined ? ['default-quota', { quota }] : ['user-set', { name, quota }]
+  }
+
+  /** Begins an outage after a random pause. Before every other one, the issuer changes its key, which the nodes then lack. */
+  #planOutage(): void {
+    const { issuer } = this.witness
+    const { host } = this.#admin
+    const { tokenMs, outageMs } = this.#plan
+    const begin = (): void => {
+      if (!this.#isRunning) return
+      this.#disturb()
+      this.witness.count('outages')
+      this.#cluster.trace('fault', { fault: 'issuer-outage', nodes: [], forMs: outageMs })
+      issuer.isDown = true
+      host.setTimer(() => {
+        issuer.isDown = false
+        this.#planOutage()
+      }, outageMs)
+    }
+    host.setTimer(
+      () => {
+        if (this.#draw('key', 2) === 0) issuer.rotateKey()
+        host.setTimer(begin, this.#draw('key-age', tokenMs))
+      },
+      this.#draw('outage', outagePauseTokens * tokenMs),
+    )
+  }
+
+  #disturb(): void {
+    this.#disturbedFromMs = Math.min(this.#disturbedFromMs, this.#cluster.simulation.nowMs)
+  }
+
+  /** Makes the changes in their order, and repeats each until it is answered. Before the lock, all nodes must confirm it. */
+  #insist([change, ...rest]: readonly Change[], done: () => void): void {
+    if (change === undefined) {
+      done()
+      return
+    }
+    const [verb, body] = change
+    const again = (): void =>
+      void this.#admin.host.setTimer(() => this.#insist([change, ...rest], done), askAgainMs)
+    if (!this.#admin.connected) {
+      again()
+      return
+    }
+    this.#admin.call<AccessChange>(verb, undefined, body, options, (reply, error) => {
+      if (error?.code === 'QUORATE_USER_EXISTS') this.#insist(rest, done)
+      else if (/_USER|INVALID|PERMISSION|INTERNAL/.test(error?.code ?? ''))
+        this.#cluster.alarms.push(`${verb} is refused: ${error?.message}`)
+      else if (reply === undefined || (verb === 'lock' && reply.unconfirmed.length > 0)) again()
+      else this.#insist(rest, done)
+    })
+  }
+
+  #pick<Item>(purpose: string, items: readonly Item[]): Item {
+    return items[this.#draw(purpose, items.length)]!
+  }
+
+  #draw(purpose: string, bound: number): number {
+    return this.#cluster.simulation.random.integer(`quotas/${purpose}`, bound)
+  }
+}
