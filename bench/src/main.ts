@@ -16,16 +16,17 @@ import { limit } from './limit.ts'
 import { kafkaTools } from './peers/kafka-tools.ts'
 import { type PeersOptions, peers } from './peers/peers.ts'
 import { python } from './python/python.ts'
+import { quotas } from './quotas/quotas.ts'
 import { type BenchmarkResult, defaultFile, newReport, tableText, writeReport } from './report.ts'
 import { security } from './security/security.ts'
 import { steady } from './steady.ts'
 
 const usage = `npm run bench -- WHAT [options]
-  WHAT          cost (the default), peers, kafka, python, steady, security, backup, growth, delay, timers,
-                takeover, large-cluster or limit
+  WHAT          cost (the default), peers, kafka, python, steady, security, quotas, backup, growth, delay,
+                timers, takeover, large-cluster or limit
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and cost, and 1 for growth)
   --rounds N    of cost and python (default 3), of growth (default 1), of peers and kafka (default 5),
-                and of backup (default 6)
+                and of backup and quotas (default 6)
   --minutes N   of steady (default 10) and security (default 4)
   --records N   of delay and timers (default 1000000), of python (default 10000), and of kafka (default 200000)
   --nodes N, --partitions N
@@ -48,6 +49,7 @@ const usage = `npm run bench -- WHAT [options]
   --kills N     peers: how often each system's leader is killed, at most once per round (default 3)
   --checkout NAME=DIR
                 peers and cost: also measure the quorate in DIR, with its own client; may be repeated
+                security: compare its nodes with these, both locked
   --out FILE    the report's path without an extension (default bench/results/DATE-WHAT);
                 if the default report exists, steady resumes it, and other benchmarks add a number to the name
 `
@@ -87,8 +89,8 @@ async function main(): Promise<number> {
     process.stderr.write(`${problem}\n`)
     return 2
   }
-  if (values.checkout !== undefined && what !== 'peers' && what !== 'cost') {
-    process.stderr.write('--checkout is ignored, because only peers and cost use it.\n')
+  if (values.checkout !== undefined && !['peers', 'cost', 'security'].includes(what)) {
+    process.stderr.write('--checkout is ignored, because only peers, cost and security use it.\n')
   }
   const { seconds, rounds, minutes } = runLengthOf(what, values)
   const startedAt = new Date()
@@ -99,7 +101,8 @@ async function main(): Promise<number> {
   const records = (normal: number): number => Math.ceil(Number(values.records ?? normal))
   const benchmarks: Readonly<Record<string, () => Promise<BenchmarkResult>>> = {
     limit: () => limit(seconds, dataFolder),
-    security: () => security({ minutes, seconds }),
+    security: () => security({ minutes, seconds, checkout: values.checkout?.[0] }),
+    quotas: () => quotas(options),
     'large-cluster': async () =>
       largeCluster({ nodes: Number(values.nodes), partitions: Number(values.partitions) }),
     delay: () => delay(records(1_000_000)),
@@ -144,7 +147,7 @@ function runLengthOf(
   values: Values,
 ): Record<'seconds' | 'rounds' | 'minutes', number> {
   const givenRounds =
-    values.rounds ?? { peers: '5', kafka: '5', growth: '1', backup: '6' }[what] ?? '3'
+    values.rounds ?? { peers: '5', kafka: '5', growth: '1', backup: '6', quotas: '6' }[what] ?? '3'
   const givenSeconds =
     values.seconds ?? { security: '0.2', peers: '2', cost: '2', growth: '1' }[what] ?? '5'
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')

@@ -128,7 +128,7 @@ export async function writeGap(topic: BenchmarkTopic, single: boolean): Promise<
  * delay, while the timer's own error, which is as large as the latencies, stays out.
  */
 export async function sendAtRate(
-  topic: BenchmarkTopic,
+  topic: Pick<BenchmarkTopic, 'send' | 'sendPromptly'>,
   perSecond: number,
   seconds: number,
 ): Promise<Percentiles> {

@@ -5,10 +5,17 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Client, type ConnectOptions, connect, topic } from '@quorate/client'
 import { type LocalNode, PlannedCluster, quorate, type RawLogin } from '@quorate/cluster-tests'
+import type { PlannedOptions } from '@quorate/laboratory/self-test/processes/planned-cluster'
 import { ownerLogin } from '@quorate/node/access/owner'
 import { tokenVerifier } from '@quorate/node/access/verifiers'
 import { QuorateError } from '@quorate/protocol'
-import { callOperation, type Grant, ownerName, secretLogin } from '@quorate/protocol/private'
+import {
+  callOperation,
+  type Grant,
+  ownerName,
+  secretLogin,
+  type UserSetRequest,
+} from '@quorate/protocol/private'
 import { smallRetention } from '../write-load.ts'
 
 export const topicName = 'bench'
@@ -46,8 +53,11 @@ export class SecuredCluster implements AsyncDisposable {
   }
 
   /** Starts an open cluster, and creates its topics. */
-  static async start({ tls }: { readonly tls: boolean }): Promise<SecuredCluster> {
-    const cluster = await PlannedCluster.format()
+  static async start({
+    tls,
+    ...options
+  }: { readonly tls: boolean } & PlannedOptions): Promise<SecuredCluster> {
+    const cluster = await PlannedCluster.format(options)
     try {
       const ca = tls ? await issueCertificates(cluster) : undefined
       for (const node of cluster.nodes) node.start()
@@ -71,6 +81,20 @@ export class SecuredCluster implements AsyncDisposable {
       ...(this.#isLocked && { token: this.#tokens.sender }),
       ...(this.#ca !== undefined && { ca: this.#ca }),
     }
+  }
+
+  /** The owner's access to the cluster. */
+  get admin(): Client['admin'] {
+    return this.#owner.admin
+  }
+
+  /** Creates a further user, and returns its token. */
+  async addUser(name: string, rights: Pick<UserSetRequest, 'grant' | 'quota'>): Promise<string> {
+    const token = randomHex()
+    const body = { name, create: true, credential: tokenVerifier(token), ...rights }
+    const { unconfirmed } = await callOperation(this.admin, { verb: 'user-set', body })
+    demand(unconfirmed.length === 0, `${unconfirmed[0]} did not confirm a new user`)
+    return token
   }
 
   connect(): Promise<Client> {

@@ -1,6 +1,7 @@
 // Measures what rights and TLS cost, as ratios to an open cluster without users. The speed of a shared machine drifts
 // by more than rights cost. Each comparison therefore runs many short rounds, and divides only figures of one round.
 import { type Client, topic } from '@quorate/client'
+import { parseCheckout } from '../checkout.ts'
 import { cpuSeconds, pidsOf } from '../process-usage.ts'
 import { processorTime } from '../processor-time.ts'
 import type { BenchmarkResult, ReportTable } from '../report.ts'
@@ -15,6 +16,8 @@ export interface SecurityOptions {
   readonly minutes: number
   /** The duration of one run of one workload. */
   readonly seconds: number
+  /** A value of `--checkout`. If it is given, only locked clusters of that checkout and of this one are compared. */
+  readonly checkout?: string | undefined
 }
 
 interface Variant {
@@ -71,7 +74,9 @@ const measures: Readonly<Record<string, (run: Run) => number>> = {
 /** The shares of the whole duration. Rights get the most, because their cost is the hardest to tell from noise. */
 const shares = { warmUp: 0.1, tls: 0.2, rights: 0.7 }
 
-export async function security({ minutes, seconds }: SecurityOptions): Promise<BenchmarkResult> {
+export async function security(options: SecurityOptions): Promise<BenchmarkResult> {
+  const { minutes, seconds, checkout } = options
+  if (checkout !== undefined) return againstCheckout(checkout, options)
   const msOf = (part: keyof typeof shares): number => shares[part] * minutes * 60_000
   await using plain = await SecuredCluster.start({ tls: false })
   const open = { nodes: plain, locked: false, tls: false }
@@ -87,9 +92,36 @@ export async function security({ minutes, seconds }: SecurityOptions): Promise<B
   // Two clusters can differ by a few percent for as long as they run, so rights are compared on the same processes.
   const rights = await compare('rights', open, { ...open, locked: true }, seconds, msOf('rights'))
   return {
-    tables: [table('Rights', 'locked', rights), table('Rights and TLS', 'locked with TLS', tls)],
+    tables: [
+      table('Rights', ['open', 'locked'], rights),
+      table('Rights and TLS', ['open', 'locked with TLS'], tls),
+    ],
     raw: { rights, tls },
   }
+}
+
+/** Two clusters can differ by a few percent for as long as they run, so the rounds are spread over several pairs. */
+const checkoutPairs = 4
+
+async function againstCheckout(
+  checkout: string,
+  { minutes, seconds }: SecurityOptions,
+): Promise<BenchmarkResult> {
+  const { name, script } = parseCheckout(checkout)
+  const pairMs = (minutes * 60_000) / checkoutPairs
+  const parts: Comparison[] = []
+  while (parts.length < checkoutPairs) {
+    await using other = await SecuredCluster.start({ tls: false, script })
+    await using own = await SecuredCluster.start({ tls: false })
+    const locked = (nodes: SecuredCluster): Variant => ({ nodes, locked: true, tls: false })
+    await compare('warm-up', locked(other), locked(own), seconds, 0.25 * pairMs)
+    parts.push(await compare(name, locked(other), locked(own), seconds, 0.75 * pairMs))
+  }
+  const all = {
+    rounds: parts.flatMap(({ rounds }) => rounds),
+    othersPercent: median(parts.map(({ othersPercent }) => othersPercent)),
+  }
+  return { tables: [table('Locked clusters', [name, 'this checkout'], all)], raw: { parts } }
 }
 
 /** Runs at least one round, and more until `durationMs` has passed. The two variants take turns to go first. */
@@ -165,7 +197,7 @@ function batches(bytes: number, window: number): Workload {
 
 function table(
   title: string,
-  securedName: string,
+  names: readonly [open: string, secured: string],
   { rounds, othersPercent }: Comparison,
 ): ReportTable {
   const figure = (value: number): string => (value < 1000 ? rounded(value) : thousands(value))
@@ -187,7 +219,7 @@ function table(
   )
   return {
     title,
-    columns: ['', 'unit', 'open', securedName, 'ratio', '95% interval'],
+    columns: ['', 'unit', ...names, 'ratio', '95% interval'],
     rows,
     note: [
       `Rounds: ${rounds.length}. The ratio is the median of the ratios within each round. CPU time is that of all`,

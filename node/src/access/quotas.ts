@@ -57,6 +57,11 @@ export class Quotas {
     return this.#accountOf(caller)?.[direction].charge(bytes) ?? 0
   }
 
+  /** Adds bytes to the caller's figures, but not to its debt. It is for traffic that the caller cannot slow down. */
+  count(caller: QuotaHolder, direction: Direction, bytes: number): void {
+    this.#accountOf(caller)?.[direction].count(bytes)
+  }
+
   /** Returns the time until the caller's debt is paid, or 0 if it has none. */
   delayMs(caller: QuotaHolder, direction: Direction): number {
     return this.#accountOf(caller)?.[direction].delayMs() ?? 0
@@ -178,10 +183,14 @@ class Meter {
     return this.#bytesPerSecond !== Number.POSITIVE_INFINITY
   }
 
-  charge(bytes: number): number {
+  count(bytes: number): void {
     this.#advance()
     this.#bytes += bytes
     this.#windowBytes += bytes
+  }
+
+  charge(bytes: number): number {
+    this.count(bytes)
     if (this.#isLimited) this.#balance -= bytes
     return this.#debtMs()
   }

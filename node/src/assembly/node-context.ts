@@ -72,6 +72,7 @@ export function createContext(parts: NodeParts, peers: Peers): NodeContext {
     deadLetterIndexes,
     degrading,
     fullDisks: parts.shared.fullDisks,
+    diskCaps: parts.shared.diskCaps,
     usage: usageOf(parts),
     attempts,
     senders,

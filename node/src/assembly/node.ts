@@ -26,6 +26,7 @@ import { Registrar } from '../duties/node-registration.ts'
 import { type ShardTerm, stopNode } from '../duties/node-stop.ts'
 import { NodeWatch, type Watched } from '../duties/node-watch.ts'
 import { admit } from '../duties/request-admission.ts'
+import { DiskMeter, topicSizesMethod } from '../handlers/activity/disk-meter.ts'
 import type { DispatchWithHandler, NodeContext } from '../handlers/common/context.ts'
 import { mayHaveQuorum } from '../handlers/common/metadata.ts'
 import { SettingsReview } from '../handlers/consumers/settings-review.ts'
@@ -375,6 +376,7 @@ export class BrokerNode {
         clusterMembersMethod,
         raiseMethod,
         ageMethod,
+        topicSizesMethod,
         accessTableMethod,
         encryptMethod,
         entriesMethod,
@@ -403,6 +405,7 @@ export class BrokerNode {
     const closingTopics = new ClosingTopics(this.#context)
     const settingsReview = new SettingsReview(this.#context)
     const offsetMirror = new OffsetMirror(this.#context)
+    const diskMeter = new DiskMeter(this.#context, parts.environment.log)
     const coordinatorHandover = new CoordinatorHandover(this.#context)
     const watched: Watched = {
       walOutstandingSinceMs: () => parts.storage.metrics().walOutstandingSinceMs,
@@ -420,6 +423,7 @@ export class BrokerNode {
         settingsReview.tick()
         offsetMirror.tick()
         coordinatorHandover.tick()
+        diskMeter.tick()
         parts.pressure.tick()
         if (parts.shared.keyCapacity.takeNews()) parts.leadership.tellTime()
         this.#sampleHistory()

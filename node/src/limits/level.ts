@@ -77,7 +77,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   Kafka groups may use the consumer protocol, which adds three changes and two kinds of row to `$kafka`.
  *   `backup-recent` reads many logs with one request.
  *   The access table has quotas, with the command `set-default-quota`, and the credentials `certificate` and `oidc`.
- *   A request between nodes asks what the users send and read.
+ *   Requests between nodes ask what the users send and read, and how large the topics are.
  *
  * Topic options name their own levels, in protocol/src/options/topic-options.ts. From level 6 on, `create-topic`
  * and `alter-topic` may carry any option in `config` that the cluster's level allows.

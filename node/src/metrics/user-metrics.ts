@@ -6,9 +6,9 @@ import { topBy } from '../access/top-users.ts'
 import type { NodeParts } from '../duties/node-parts.ts'
 import type { Metrics, ReadSamples } from '../observe/metrics.ts'
 
-export type UserMetricSources = Pick<NodeParts, 'quotas'>
+export type UserMetricSources = Pick<NodeParts, 'quotas' | 'shared'>
 
-/** A scrape has this many users for each of the three measures. */
+/** A scrape has this many users for each measure. */
 const shownUsers = 20
 const directions: readonly Direction[] = ['produce', 'consume']
 
@@ -20,7 +20,7 @@ function rankIn(direction: Direction): (usage: LocalUserUsage) => number {
   return ({ [direction]: { bytesPerSecond, bytes } }) => bytesPerSecond + bytes / 2 ** 53
 }
 
-export function registerUserMetrics(metrics: Metrics, { quotas }: UserMetricSources): void {
+export function registerUserMetrics(metrics: Metrics, { quotas, shared }: UserMetricSources): void {
   const busiest = metrics.onceInScrape(() =>
     topBy(quotas.usage(), shownUsers, ...directions.map(rankIn), (usage) => usage.connections),
   )
@@ -53,5 +53,15 @@ export function registerUserMetrics(metrics: Metrics, { quotas }: UserMetricSour
     'quorate_user_connections',
     'Connections that count towards the limit of a user on this node.',
     byUser(({ connections }) => connections),
+  )
+  metrics.gauge(
+    'quorate_user_disk_usage_ratio',
+    `The share of its disk cap that a user's topics take, for the ${shownUsers} users that are closest to their cap. From 1 on, the user's sends are refused. Take the maximum over the nodes.`,
+    () => {
+      const samples = shared.diskCaps
+        .uses()
+        .map(({ user, usedBytes, capBytes }) => ({ value: usedBytes / capBytes, labels: { user } }))
+      return topBy(samples, shownUsers, ({ value }) => value)
+    },
   )
 }

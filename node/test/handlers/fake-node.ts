@@ -68,6 +68,7 @@ export class FakeNode implements NodeContext {
   checks = this.#shared.checks
   deadLetterIndexes = this.#shared.deadLetterIndexes
   degrading = this.#shared.degrading
+  diskCaps = this.#shared.diskCaps
   fullDisks = this.#shared.fullDisks
   usage = {
     filling: () => mapInSteps([], (each) => each),

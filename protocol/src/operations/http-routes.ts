@@ -144,6 +144,14 @@ export interface HttpSession {
   /** The user who has logged in. It is absent if nobody has. */
   readonly user?: string
   readonly role?: RoleName
+  /** The subject of the token or the certificate with which the user has logged in. */
+  readonly subject?: string
+  /** Set if the login comes from the client certificate, so that logging out has no effect. */
+  readonly certificate?: true
+  /** Set if the node offers to sign in with an OpenID Connect issuer. */
+  readonly signIn?: true
+  /** The time after which the browser should call `POST /api/sign-in-renew`. It is absent unless it has signed in with the issuer. */
+  readonly renewInMs?: number
   /** The id of the answering node. Like `version`, it is absent if the caller still has to log in. */
   readonly node?: string
   readonly version?: string

@@ -7,7 +7,7 @@ import type { PeerMethod } from '../../api/peers.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { askNodes, liveTimeoutMs } from './ask-nodes.ts'
 
-type Context = Needs<'cluster' | 'peers' | 'quotas'>
+type Context = Needs<'cluster' | 'diskCaps' | 'peers' | 'quotas'>
 
 /** The reply has this many users for each measure. */
 const shownUsers = 25
@@ -41,24 +41,35 @@ function localUsage({ quotas }: Context): UserUsage[] {
   }))
 }
 
+/** Every node knows the use of the disk caps in the whole cluster. */
+function diskUsage({ diskCaps }: Context): UserUsage[] {
+  return diskCaps.uses().map(({ user, usedBytes, capBytes }) => ({
+    user,
+    produceBytesPerSecond: 0,
+    consumeBytesPerSecond: 0,
+    produceThrottled: false,
+    consumeThrottled: false,
+    connections: 0,
+    diskBytes: usedBytes,
+    maxDiskBytes: capBytes,
+  }))
+}
+
 function sumOf(one: UserUsage, other: UserUsage): UserUsage {
-  const diskBytes = Math.max(one.diskBytes ?? -1, other.diskBytes ?? -1)
   return {
-    ...other,
     ...one,
     produceBytesPerSecond: one.produceBytesPerSecond + other.produceBytesPerSecond,
     consumeBytesPerSecond: one.consumeBytesPerSecond + other.consumeBytesPerSecond,
     produceThrottled: one.produceThrottled || other.produceThrottled,
     consumeThrottled: one.consumeThrottled || other.consumeThrottled,
     connections: one.connections + other.connections,
-    ...(diskBytes >= 0 && { diskBytes }),
   }
 }
 
 function* handleUserTop(context: Context): ReplyTask<'user-top'> {
   const { answers } = yield* askNodes(context, usageMethod, {})
   const byUser = new Map<string, UserUsage>()
-  for (const usage of [...answers.values()].flat()) {
+  for (const usage of [...diskUsage(context), ...[...answers.values()].flat()]) {
     const earlier = byUser.get(usage.user)
     byUser.set(usage.user, earlier === undefined ? usage : sumOf(earlier, usage))
   }

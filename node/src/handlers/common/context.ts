@@ -28,6 +28,7 @@ import type { NodeHolds } from '../../partition/held/node-holds.ts'
 import type { AttemptLog } from '../../partition/inspection/attempt-log.ts'
 import type { Senders } from '../../partition/inspection/senders.ts'
 import type { Degrading } from '../../partition/intake/degrading.ts'
+import type { DiskCaps } from '../../partition/intake/disk-caps.ts'
 import type { FullDisks } from '../../partition/intake/full-disks.ts'
 import type { PartitionMessage } from '../../partition/interface/partition-message.ts'
 import type { LocalCoordinator } from '../../partition/kafka/coordinator-service.ts'
@@ -81,6 +82,7 @@ export interface NodeContext {
   readonly deadLetterIndexes: DeadLetterIndexes
   readonly degrading: Pick<Degrading, 'now'>
   readonly fullDisks: Pick<FullDisks, 'isEmpty' | 'isFull' | 'hasRoom'>
+  readonly diskCaps: DiskCaps
   readonly usage: LocalUsage
   readonly attempts: Pick<AttemptLog, 'of'>
   readonly senders: Pick<Senders, 'of'>
