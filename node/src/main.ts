@@ -12,6 +12,7 @@ import { passwordIterations } from './access/verifiers.ts'
 import { BrokerNode } from './assembly/node.ts'
 import { CertificateFiles } from './config/certificate.io.ts'
 import { addressesOf, checkStrict, type ServerConfig } from './config/config.ts'
+import type { NodeIssuer } from './config/issuer.io.ts'
 import { type RecalledStart, recallLastStart } from './config/last-start.io.ts'
 import type { NodeEnvironment, NodeOptions } from './config/node-environment.ts'
 import { version } from './config/version.ts'
@@ -89,10 +90,11 @@ export async function runServer(
     const start = await recallLastStart(createNodeDisk(), given, log)
     const { config } = start
     const tls = await openTls(config, identity, log)
+    const issuer = await connectToIssuer(config, log)
     connections = await connectToFabric(config, identity, log)
     const fabric = connections && fabricOptions(config, connections)
     return await new Promise<number>((resolve, reject) => {
-      const process_ = new ServerProcess(start, { log, auditLog }, tls, memory, resolve)
+      const process_ = new ServerProcess(start, { log, auditLog }, { tls, issuer }, memory, resolve)
       process_.start({ network, ...(fabric && { fabric }) }, identity.formatVersion, reject)
       process_.watchLock(lock)
     })
@@ -101,6 +103,17 @@ export async function runServer(
     rmSync(join(given.data, 'pid'), { force: true })
     lock.release()
   }
+}
+
+/** Begins to fetch the issuer's keys if the node has an issuer. A node that has none loads none of that code. */
+async function connectToIssuer(
+  config: ServerConfig,
+  log: EventLog,
+): Promise<NodeIssuer | undefined> {
+  if (config.oidcIssuer === undefined) return undefined
+  const { openIssuer } = await import('./config/issuer.io.ts')
+  const setTimer: Host['setTimer'] = (fire, delayMs) => setTimeout(fire, delayMs).unref()
+  return openIssuer(config, { disk: createNodeDisk(), host: { ...hostOfNode(), setTimer }, log })
 }
 
 /** Opens the connections to NATS if the node uses a fabric. A node that does not loads none of their code. */
@@ -160,6 +173,7 @@ class ServerProcess {
   readonly #log: EventLog
   readonly #auditLog: EventLog
   readonly #tls: NodeTls
+  readonly #issuer: NodeIssuer | undefined
   readonly #memory: ProcessMemory
   readonly #exit: (code: number) => void
   readonly #usage = processUsage()
@@ -170,7 +184,7 @@ class ServerProcess {
   constructor(
     { config, remember }: RecalledStart,
     logs: { readonly log: EventLog; readonly auditLog: EventLog },
-    tls: NodeTls,
+    { tls, issuer }: { readonly tls: NodeTls; readonly issuer: NodeIssuer | undefined },
     memory: ProcessMemory,
     exit: (code: number) => void,
   ) {
@@ -179,6 +193,7 @@ class ServerProcess {
     this.#log = logs.log
     this.#auditLog = logs.auditLog
     this.#tls = tls
+    this.#issuer = issuer
     this.#memory = memory
     this.#exit = exit
   }
@@ -196,6 +211,7 @@ class ServerProcess {
       log: this.#log,
       auditLog: this.#auditLog,
       certificate: this.#tls.certificate,
+      tokenVerifier: this.#issuer?.verifier,
       inflater,
       tuneForReplicas,
       levelRaised: this.#remember,
@@ -270,6 +286,8 @@ class ServerProcess {
         urls: this.#config.httpUrl,
         certificate: this.#tls.certificate,
         proxies,
+        hasIssuer: this.#issuer !== undefined,
+        signIn: this.#issuer?.signIn,
         sources: {
           live: () => [{ name: 'event-loop', ok: true }],
           started: () => this.#node?.started() ?? starting,

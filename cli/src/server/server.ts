@@ -142,7 +142,7 @@ function defineStart(server: CliCommand): void {
     const [flag = '', value] = row.flag.split(' ')
     const text = `${row.about} (default: ${row.default}; ${row.variable})`
     if (value === undefined) start.option(flag, text)
-    else if (['peer', 'httpProxy', 'httpUrl', 'fabric'].includes(row.name))
+    else if (['peer', 'httpProxy', 'httpUrl', 'fabric', 'oidcScope'].includes(row.name))
       start.option(`${flag} <${value}>`, text, collect)
     else start.option(`${flag} <${value}>`, text)
   }

@@ -1,19 +1,28 @@
-// Holds the certificate that a node presents to new connections, and reloads it when its files change. The files are
-// read by path and compared by content, which also notices a swapped symbolic link, as in a Kubernetes volume. A pair
-// that cannot be used never replaces the current one.
+// Holds the certificate that a node presents to new connections and the authorities of `--client-ca`, and reloads them
+// when their files change. The files are read by path and compared by content, which also notices a swapped symbolic
+// link, as in a Kubernetes volume. A file that cannot be used never replaces what is loaded.
 
-import { createHash } from 'node:crypto'
-import { readFile, stat } from 'node:fs/promises'
-import { type KeyPair, keyPairOf, type PemFile, unusable } from '../mesh/key-pair.io.ts'
+import { createHash, type X509Certificate } from 'node:crypto'
+import { stat } from 'node:fs/promises'
+import {
+  authorityCertificates,
+  commonName,
+  isAuthority,
+  type KeyPair,
+  keyPairOf,
+  unusable,
+  verifyingClients,
+} from '../mesh/key-pair.io.ts'
 import type { Certificate } from '../mesh/network.ts'
 import type { EventLog } from '../observe/log.ts'
 import { certificatePath } from '../storage/folder/layout.ts'
 import type { ServerConfig } from './config.ts'
+import { readOptionFile } from './option-file.io.ts'
 
-type Paths = Pick<ServerConfig, 'data'> & Partial<Pick<ServerConfig, 'tlsCert' | 'tlsKey'>>
+type Paths = Pick<ServerConfig, 'data'> &
+  Partial<Pick<ServerConfig, 'tlsCert' | 'tlsKey' | 'clientCa'>>
 
 const reloadIntervalMs = 10_000
-const fileBytesMax = 1024 * 1024
 
 export class CertificateFiles {
   readonly #paths: Paths
@@ -22,8 +31,11 @@ export class CertificateFiles {
   #pair: KeyPair | undefined
   /** The hash of the files from which the current pair was loaded. */
   #loadedHash = ''
-  /** The last failure that was logged. It is not logged again until the files have been usable in between. */
-  #failure: string | undefined
+  #authorities: { readonly bytes: Buffer; readonly certificates: X509Certificate[] } | undefined
+  /** The pair, combined with the authorities if there are any. */
+  #current: Certificate | undefined
+  /** The failures of the last reload. They are not logged again until the files have been usable in between. */
+  #failures: readonly string[] = []
 
   private constructor(paths: Paths, advertisedHosts: readonly string[], log: EventLog) {
     this.#paths = paths
@@ -42,13 +54,14 @@ export class CertificateFiles {
     log: EventLog,
   ): Promise<CertificateFiles> {
     const files = new CertificateFiles(paths, advertisedHosts, log)
-    await files.#load()
+    await files.#loadPair()
+    await files.#loadAuthorities()
     return files
   }
 
   /** The certificate for new connections. Once there is one, there always is. */
   get current(): Certificate | undefined {
-    return this.#pair
+    return this.#current
   }
 
   /** Reloads the files every 10 seconds. The timer does not keep the process alive. */
@@ -56,31 +69,59 @@ export class CertificateFiles {
     setTimeout(() => this.reload().then(() => this.watch()), reloadIntervalMs).unref()
   }
 
-  /** Switches to the pair in the files if it has changed and can be used. It never rejects. */
+  /** Switches to the files that have changed and can be used. It never rejects. */
   async reload(): Promise<void> {
-    try {
-      await this.#load()
-      this.#failure = undefined
-    } catch (error) {
-      const reason = (error as Error).message
-      if (reason !== this.#failure) this.#log.error('tls.reload-failed', { reason })
-      this.#failure = reason
+    const failures: string[] = []
+    const failed = ({ message }: Error): void => {
+      if (!this.#failures.includes(message))
+        this.#log.error('tls.reload-failed', { reason: message })
+      failures.push(message)
     }
+    await this.#loadPair().catch(failed)
+    await this.#loadAuthorities().catch(failed)
+    this.#failures = failures
   }
 
-  async #load(): Promise<void> {
+  async #loadAuthorities(): Promise<void> {
+    const { clientCa: path, data } = this.#paths
+    if (path === undefined) return
+    const name = `--client-ca ${path}`
+    if (this.#pair === undefined)
+      throw unusable(
+        { name },
+        `needs a certificate for the node itself, and there is no tls.pem in ${data}; give --tls-cert`,
+      )
+    const file = await readOptionFile(path, name)
+    if (this.#authorities?.bytes.equals(file.bytes)) return
+    const { certificates: all, warnings } = authorityCertificates(file)
+    const certificates = all.filter(isAuthority)
+    this.#current = verifyingClients(this.#pair, certificates)
+    this.#authorities = { bytes: file.bytes, certificates }
+    const authorities = certificates.map(({ subject }) => commonName(subject))
+    this.#log.info('tls.client-ca-loaded', { file: path, authorities })
+    for (const reason of warnings) this.#log.warn('tls.certificate-skipped', { reason })
+  }
+
+  async #loadPair(): Promise<void> {
     const { data, tlsCert, tlsKey } = this.#paths
     const path = tlsCert ?? certificatePath(data)
     const isOptional = tlsCert === undefined && this.#pair === undefined
     if (isOptional && (await isMissing(path))) return
-    const certificate = await read(path, tlsCert === undefined ? path : `--tls-cert ${path}`)
-    const key = tlsKey === undefined ? certificate : await read(tlsKey, `--tls-key ${tlsKey}`)
+    const certificate = await readOptionFile(
+      path,
+      tlsCert === undefined ? path : `--tls-cert ${path}`,
+    )
+    const key =
+      tlsKey === undefined ? certificate : await readOptionFile(tlsKey, `--tls-key ${tlsKey}`)
     const hash = createHash('sha256').update(certificate.bytes).update(key.bytes).digest('hex')
     if (hash === this.#loadedHash) return
     const pair = keyPairOf(certificate, key)
     const reason = whyNotValidNow(pair)
     if (reason !== undefined && this.#pair !== undefined && !whyNotValidNow(this.#pair))
       throw unusable(certificate, `holds a certificate that ${reason}`)
+    this.#current = this.#authorities
+      ? verifyingClients(pair, this.#authorities.certificates)
+      : pair
     this.#pair = pair
     this.#loadedHash = hash
     this.#log.info('tls.loaded', { file: path, expires: new Date(pair.expiresMs).toISOString() })
@@ -101,16 +142,4 @@ function isMissing(path: string): Promise<boolean> {
     () => false,
     ({ code }: NodeJS.ErrnoException) => code === 'ENOENT',
   )
-}
-
-async function read(path: string, name: string): Promise<PemFile> {
-  const failed = ({ code }: NodeJS.ErrnoException): never => {
-    if (code === 'ENOENT') throw unusable({ name }, 'does not exist')
-    const why = code === 'EACCES' ? 'by the user that runs the node' : `(${code})`
-    throw unusable({ name }, `cannot be read ${why}`)
-  }
-  const found = await stat(path).catch(failed)
-  if (!found.isFile()) throw unusable({ name }, 'is not a regular file')
-  if (found.size > fileBytesMax) throw unusable({ name }, 'is larger than 1 MiB')
-  return { name, bytes: await readFile(path).catch(failed) }
 }

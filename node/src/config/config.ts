@@ -10,6 +10,7 @@ import {
   s,
   userNamePattern,
 } from '@quorate/protocol/private'
+import { checkIssuerUrl } from '../access/issuer/issuer-urls.ts'
 import { parseFabricUrls } from '../fabric/fabric-urls.ts'
 import { firstLevel, latestLevel } from '../limits/level.ts'
 import {
@@ -89,9 +90,12 @@ function repeated(given: unknown): readonly string[] {
 /** A variable is easily given a key instead of its path, and a later error would then show the key. */
 function filePath(given: unknown): string {
   const path = String(given)
-  if (/-----BEGIN|^LS0tLS1CRUdJTi|\n/.test(path)) refuse("takes a file's path, not its content")
+  if (/-----BEGIN|^LS0tLS1CRUdJTi|^eyJ[\w-]+\.[\w-]+\.|\n/.test(path))
+    refuse("takes a file's path, not its content")
   return path || refuse('must not be empty')
 }
+
+const issuerName = checked(s.matching(/^\S{1,512}$/, 'a valid name'))
 
 const parsers = {
   data: (given: unknown) => (given ? String(given) : refuse('must be given')),
@@ -112,6 +116,20 @@ const parsers = {
   insecure: withDefault(toggle, false),
   tlsCert: optional(filePath),
   tlsKey: optional(filePath),
+  clientCa: optional(filePath),
+  oidcIssuer: optional((given) => checkIssuerUrl(String(given))),
+  oidcAudience: optional(issuerName),
+  oidcCa: optional(filePath),
+  oidcTokenFile: optional(filePath),
+  oidcClientId: optional(issuerName),
+  oidcClientSecretFile: optional(filePath),
+  oidcScope: optional((given) =>
+    repeated(given)
+      .join(' ')
+      .trim()
+      .split(/[\s,]+/)
+      .map(issuerName),
+  ),
   /** The addresses of the reverse proxies in front of the HTTP door. */
   httpProxy: withDefault(rangesOf, []),
   /** The URLs under which browsers reach the HTTP door by a name other than the advertised host. */
@@ -169,6 +187,7 @@ export function parseServerConfig(input: ConfigInput): ServerConfig {
   const isHttpGiven = given['http'] !== undefined
   const config: ServerConfig = { ...rest, peers: peer, isElectionTimeoutFixed, isHttpGiven }
   checkRelations(config)
+  checkIssuerOptions(config)
   checkKafkaAddresses(config)
   if (config.http !== undefined) checkKafkaPort(config, 'HTTP', config.http)
   return config
@@ -256,6 +275,25 @@ function checkRelations(config: ServerConfig): void {
     if (!flag.startsWith('--fabric-') || !Reflect.get(config, name)) continue
     throw new QuorateError('QUORATE_INVALID_ARGUMENT', `${flag} (${variable}) needs --fabric`)
   }
+}
+
+function checkIssuerOptions(config: ServerConfig): void {
+  const needed: Readonly<Record<string, readonly [unknown, string]>> = {
+    oidcIssuer: [config.oidcAudience, '--oidc-audience'],
+    oidcClientSecretFile: [config.oidcClientId, '--oidc-client-id'],
+    oidcScope: [config.oidcClientId, '--oidc-client-id'],
+  }
+  for (const { name, flag, variable } of optionTable) {
+    if (!flag.startsWith('--oidc-') || Reflect.get(config, name) === undefined) continue
+    const [value, other] = needed[name] ?? [config.oidcIssuer, '--oidc-issuer']
+    if (value === undefined)
+      throw new QuorateError('QUORATE_INVALID_ARGUMENT', `${flag} (${variable}) needs ${other}`)
+  }
+  if (config.oidcClientId === undefined || config.oidcClientId !== config.oidcAudience) return
+  throw new QuorateError(
+    'QUORATE_INVALID_ARGUMENT',
+    `--oidc-client-id and --oidc-audience are both ${config.oidcAudience}, so the console's ID tokens would work as access tokens; register a client of its own for the console`,
+  )
 }
 
 function checkKafkaAddresses({ kafkaListen: listen, kafkaAdvertise }: ServerConfig): void {

@@ -3,7 +3,7 @@
 
 import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
-import { createSecureContext } from 'node:tls'
+import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { QuorateError } from '@quorate/protocol'
 import {
   isCertificateBlock,
@@ -14,6 +14,7 @@ import {
   splitPem,
   whyNoCertificate,
 } from '@quorate/protocol/private'
+import { invariant } from '../observe/invariants.ts'
 import type { Certificate } from './network.ts'
 
 export interface PemFile {
@@ -85,9 +86,34 @@ export function authorityCertificates(file: PemFile): Certificates {
   const advice = "give a file that holds only the authority's certificate"
   if (blocksIn(file).some(isKey)) throw unusable(file, `holds a private key; ${advice}`)
   const found = certificatesIn(file, file)
-  // A self-signed certificate is its own authority, even if it may sign no other.
-  if (found.certificates.some(({ ca, subject, issuer }) => ca || subject === issuer)) return found
+  if (found.certificates.some(isAuthority)) return found
   throw unusable(file, `holds no authority, only a certificate that one has issued; ${advice}`)
+}
+
+/** A self-signed certificate is its own authority, even if it may sign no other. */
+export function isAuthority({ ca, subject, issuer }: X509Certificate): boolean {
+  return ca || subject === issuer
+}
+
+/**
+ * Returns a certificate with which the node also verifies clients, against these authorities and no others. Its
+ * sessions cannot be resumed, because a resumed handshake does not verify the client's certificate again, and a client
+ * could therefore outlast its expiry.
+ */
+export function verifyingClients(
+  pair: KeyPair,
+  authorities: readonly X509Certificate[],
+): Certificate {
+  // Node.js may use the public authorities if it is given none.
+  invariant(authorities.length > 0, 'clients are verified against at least one authority')
+  const options = {
+    ...pair.pem(),
+    ca: authorities.map(String),
+    // This lets an operator trust an intermediate authority without everything else that its root has signed.
+    allowPartialTrustChain: true,
+    secureOptions: constants.SSL_OP_NO_TICKET,
+  }
+  return { ...pair, context: contextOf(options, { name: '--client-ca' }), verifiesClients: true }
 }
 
 /** Returns the common name in a certificate's subject or issuer, or all its parts if it has no common name. */
@@ -102,13 +128,13 @@ function namesHost(certificate: X509Certificate, host: string): boolean {
   return certificate.checkHost(host.replace(/\.$/, ''), { subject: 'never' }) !== undefined
 }
 
-function contextOf(pair: PemPair, file: PemFile): unknown {
+function contextOf(options: SecureContextOptions, file: Pick<PemFile, 'name'>): unknown {
   try {
     return createSecureContext({
-      ...pair,
+      ...options,
       minVersion: 'TLSv1.2',
       // A renegotiation would repeat the cost of a handshake outside the limit on handshakes.
-      secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
+      secureOptions: constants.SSL_OP_NO_RENEGOTIATION | (options.secureOptions ?? 0),
     })
   } catch (error) {
     const { reason, message } = error as Error & { reason?: string }

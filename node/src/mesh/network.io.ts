@@ -7,6 +7,7 @@ import tls from 'node:tls'
 import type { Chunks } from '@quorate/protocol'
 import { tlsExporter } from '@quorate/protocol/private'
 import { formatAddress, parseAddress } from '../text/address.ts'
+import { acceptTls, clientCertificateOf } from './accept-tls.io.ts'
 import type {
   LinkHandlers,
   Listener,
@@ -201,8 +202,7 @@ export class TcpLink implements NetworkLink {
       socket = tls.connect({ socket: plain, minVersion: 'TLSv1.3', rejectUnauthorized: false })
     } else {
       plain.unshift(side.received)
-      const secureContext = side.certificate.context as tls.SecureContext
-      socket = new tls.TLSSocket(plain as net.Socket, { isServer: true, secureContext })
+      socket = acceptTls(plain as net.Socket, side.certificate)
     }
     this.#moveListeners?.(socket)
     // After the handshake, Node reports a forged record or a renegotiation only with this event, and keeps the socket.
@@ -211,7 +211,12 @@ export class TcpLink implements NetworkLink {
       // A renegotiation would repeat the handshake's cost outside the limit on handshakes.
       socket.disableRenegotiation()
       const exporter = socket.exportKeyingMaterial(tlsExporter.bytes, tlsExporter.label, noBytes)
-      secured({ exporter: exporter.toString('hex'), version: socket.getProtocol() ?? '' })
+      const clientCertificate = side === 'dial' ? undefined : clientCertificateOf(socket)
+      secured({
+        exporter: exporter.toString('hex'),
+        version: socket.getProtocol() ?? '',
+        ...(clientCertificate && { clientCertificate }),
+      })
     })
   }
 
