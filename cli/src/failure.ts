@@ -239,6 +239,7 @@ export const nextSteps: Readonly<Record<ErrorCode, string>> = {
   QUORATE_OVERLOADED: `try again later; if the error persists, see ${status}`,
   QUORATE_DEGRADED: 'try again later; quorate cluster degrade shows the cause',
   QUORATE_BACKLOG_FULL: 'try again later; to find the cause of the backlog: quorate doctor TOPIC',
+  QUORATE_DISK_QUOTA_EXCEEDED: 'try again later; quorate user top shows the disk space of users',
   QUORATE_SHUTTING_DOWN: 'try again with --server and the address of another node',
   QUORATE_CONNECTION_FAILED:
     'start a cluster with quorate dev, or name a node with --server nats://HOST:PORT',

@@ -45,6 +45,8 @@ type Running = Exclude<
 >
 
 const drainPollMs = 10
+/** An open segment without records is left alone if it is smaller than this. */
+const wastedBytesMin = 4096
 
 export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<PartitionMachine> {
   readonly #options: PartitionActorOptions
@@ -84,7 +86,12 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
     // Held batches and survivors do not count towards the size limit here. Held batches are never deleted, and
     // compaction applies the limit to survivors itself.
     const copiedBytes = heldBytesOf(machine) + machine.part(kept).keptBytes
+    // Cancelled timers and aborted transactions fill a segment without adding a record. If that exhausts a disk quota, no
+    // further entry ends the segment. Deleting it copies the held batches again, so it must mostly consist of others.
+    const openBytes = machine.logBytes - machine.lastRoll.logBytes
+    const isWasted = !shared.diskCaps.isEmpty && openBytes > 2 * copiedBytes + wastedBytesMin
     return {
+      idleMsMax: isWasted ? topic?.config.segmentMs : undefined,
       retentionMs,
       retentionBytes: retentionBytes < 0 ? retentionBytes : retentionBytes + copiedBytes,
       compactedIndex: retirableRoll(machine).index,

@@ -24,7 +24,10 @@ export interface MaintenanceOptions {
   readonly storage: Storage
   readonly probe: NodeProbe
   readonly host: RaftHost
-  rule(): Pick<RetentionInput, 'retentionMs' | 'retentionBytes' | 'deletedBelow' | 'compactedIndex'>
+  rule(): Pick<
+    RetentionInput,
+    'retentionMs' | 'retentionBytes' | 'deletedBelow' | 'compactedIndex' | 'idleMsMax'
+  >
   readonly nodes: ShardNodes
   /** A leader considers a peer down if it has not answered for this long. */
   readonly silenceMs: number

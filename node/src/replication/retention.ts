@@ -36,6 +36,7 @@ export interface RetentionInput extends RetentionTime {
     readonly nextOffset: number
     readonly logBytes: number
     readonly lastRecordsTimeMs: number
+    readonly lastAppendTimeMs: number
   }
   /** The indexes of the checkpoints on this replica's disk. */
   readonly checkpoints: readonly number[]
@@ -52,6 +53,11 @@ export interface RetentionInput extends RetentionTime {
   readonly deletedBelow?: number
   /** The segments up to this index can be removed, because compaction has copied their surviving records. */
   readonly compactedIndex?: number
+  /**
+   * The open segment ends after this much time without an entry, even if it has no records. Set it only if the segment
+   * would then end at its next entry anyway.
+   */
+  readonly idleMsMax?: number | undefined
 }
 
 type Limits = Omit<RetentionInput, 'checkpoints' | 'replicas'>
@@ -140,7 +146,8 @@ function rollIfOld(input: Limits): RetentionDecision {
   const holdsRecords = machine.nextOffset > machine.lastRoll.offset
   const hasExpired =
     isOld(input, machine.lastRecordsTimeMs) || isDeletedUpTo(input, machine.nextOffset)
-  if (!holdsRecords || !hasExpired) return { kind: 'none' }
+  const isIdle = isOlder(input, machine.lastAppendTimeMs, input.idleMsMax ?? -1)
+  if (holdsRecords ? !hasExpired : !isIdle) return { kind: 'none' }
   const { index, offset, chain } = machine.logStart
   return { kind: 'advance', logStart: { index, offset, chain, roll: true } }
 }

@@ -89,6 +89,7 @@ const rows = {
     'not-applied',
     'the backlog of the topic has reached its limit',
   ],
+  QUORATE_DISK_QUOTA_EXCEEDED: [32, 'retriable', 'not-applied', 'the disk quota is used up'],
 
   // Records, batches, producers, offsets
   QUORATE_RECORD_TOO_LARGE: [
@@ -315,7 +316,10 @@ export class QuorateError extends Error {
   readonly outcome: Outcome
   /** The part of the message that is specific to this occurrence, such as the name of the topic. */
   readonly detail: string | undefined
-  /** How long to wait before sending again. Only QUORATE_DEGRADED and QUORATE_BACKLOG_FULL have it. */
+  /**
+   * How long to wait before sending again. Only QUORATE_DEGRADED, QUORATE_BACKLOG_FULL and QUORATE_DISK_QUOTA_EXCEEDED
+   * have it.
+   */
   declare readonly retryAfterMs?: number
 
   constructor(code: ErrorCode, detail?: string, options: QuorateErrorOptions = {}) {

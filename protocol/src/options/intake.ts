@@ -23,7 +23,11 @@ export interface Intake {
 /** Begins the detail of a QUORATE_OVERLOADED error if the cause is a full topic with `whenFull: 'slow'`. */
 export const slowedDetail = 'slowed: '
 
-const carriedCodes = ['QUORATE_DEGRADED', 'QUORATE_BACKLOG_FULL'] as const
+const carriedCodes = [
+  'QUORATE_DEGRADED',
+  'QUORATE_BACKLOG_FULL',
+  'QUORATE_DISK_QUOTA_EXCEEDED',
+] as const
 export type CarriedCode = (typeof carriedCodes)[number]
 
 export function isCarried(code: ErrorCode): code is CarriedCode {

@@ -263,6 +263,7 @@ const full: readonly ErrorCode[] = [
   'QUORATE_DISK_FULL',
   'QUORATE_DEGRADED',
   'QUORATE_BACKLOG_FULL',
+  'QUORATE_DISK_QUOTA_EXCEEDED',
 ]
 
 export function aborted(detail: string, cause?: unknown): QuorateError {

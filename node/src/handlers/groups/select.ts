@@ -10,6 +10,7 @@ import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { Action, ForwardTarget } from '../../partition/selections/order.ts'
 import { checkByTimestamp } from '../common/by-timestamp.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { checkDiskCap } from '../common/disk-cap.ts'
 import { atTopic, findGroup } from '../common/group-lookup.ts'
 import { atLeader } from '../common/leaders.ts'
 import { checkPartition, unknownTopic } from '../common/topic-lookup.ts'
@@ -24,6 +25,7 @@ type Context = Needs<
   | 'replicas'
   | 'groups'
   | 'held'
+  | 'diskCaps'
 >
 
 /** The maximum number of records in one reply to `park-list`. Each takes a few hundred bytes plus its content. */
@@ -58,6 +60,8 @@ function* handleSelection(
   const { record, topic } = atTopic(context, request, found, request.topic)
   checkPartition(topic, partition)
   const target = to === undefined ? undefined : targetOf(context, topic, to)
+  // The size of the copies is not known yet, so each request of a forward only needs the caller to be below its quota.
+  if (target !== undefined && dryRun !== true) yield* checkDiskCap(context, request.caller, 0)
   const order = { ...wanted, dryRun: dryRun === true, topic: topic.name, target }
   return yield* atLeader(context, request, { topicId: topic.id, partition }, (_replica, done) => {
     const led = context.groups.ledOf(record.id).find((each) => each.partition === partition)

@@ -21,6 +21,8 @@ import type { KafkaRequest } from '../../doors/kafka/wire/messages.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { Resumption } from '../../partition/eviction/evictions.ts'
+import { heldCopies } from '../../partition/intake/disk-caps.ts'
+import type { WriteCommand } from '../../partition/interface/partition-message.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import { runTask, Signal, type Task, waitFor } from '../../scheduling/task.ts'
 import type { ShardId } from '../../storage/log/log-entry.ts'
@@ -46,7 +48,7 @@ import { lookUpTransaction, type TransactionOf } from './transaction-lookup.ts'
 import { type KafkaWrite, type KafkaWritten, streamKey } from './unknown-producers.ts'
 import { WriteWindow } from './write-window.ts'
 
-type Context = PartitionsContext & CheckContext & Needs<'host' | 'peers'>
+type Context = PartitionsContext & CheckContext & Needs<'host' | 'peers' | 'diskCaps'>
 type Request = KafkaCall<{ readonly writes: readonly KafkaWrite[] }>
 type HoldRequest = KafkaCall<Request['body'] & { readonly transactionalId: string }>
 type Respond = (results: readonly KafkaWritten[]) => void
@@ -255,20 +257,17 @@ function* append(
           answered?.()
           resume(answer)
         }
-        if (
-          !local.replica.send({
-            type: 'write',
-            header,
-            batch,
-            transaction,
-            caller,
-            isFlowControlled,
-            resumption,
-            wantsTimestamp: true,
-            respond,
-          })
-        )
-          respond(overloaded)
+        writeWithinQuota(context, local, {
+          type: 'write',
+          header,
+          batch,
+          transaction,
+          caller,
+          isFlowControlled,
+          resumption,
+          wantsTimestamp: true,
+          respond,
+        })
       }
       if (!isFlowControlled) start()
       else if (!windowOf(context, windows, local)?.add({ bytes: batch.byteLength, start }))
@@ -292,6 +291,19 @@ function* append(
   }
   const cause = new QuorateError(error ?? 'QUORATE_OUT_OF_ORDER_SEQUENCE', detail)
   return refused(shownError(context, request, cause))
+}
+
+/** Passes the write to the partition, together with the verdict of the sender's disk quota. */
+function writeWithinQuota(
+  { diskCaps }: Context,
+  { replica }: LocalPartition,
+  write: WriteCommand & { respond(answer: WriteAnswer): void },
+): void {
+  const bytes = (write.transaction ? heldCopies : 1) * write.batch.byteLength
+  diskCaps.admit(write.caller?.login?.user, bytes, (refusal) => {
+    if (!replica.send(refusal === undefined ? write : { ...write, refusal }))
+      write.respond(overloaded)
+  })
 }
 
 /** Returns the partition's write window, or undefined if its replica has been removed from this node. */

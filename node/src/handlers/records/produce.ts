@@ -14,6 +14,7 @@ import type { ApiRequest } from '../../api/request.ts'
 import { kafkaLevel } from '../../limits/level.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { checkDiskCap } from '../common/disk-cap.ts'
 import { atLeader } from '../common/leaders.ts'
 import { reachLevel } from '../common/metadata.ts'
 import { checkPartition, resolveTopic } from '../common/topic-lookup.ts'
@@ -48,6 +49,7 @@ function* handleProduce(context: Context, request: ApiRequest<'produce'>): Reply
   }
   const partition = choosePartition(context, request.body, topic)
   const item = { topicId: topic.id, partition, batch: chunksOf(batch) }
+  yield* checkDiskCap(context, request.caller, batch.byteLength)
   // A forwarded request names the partition, so that the leader's node does not choose another one.
   const placed = { ...request, body: { ...request.body, partition } }
   try {

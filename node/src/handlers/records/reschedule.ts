@@ -10,6 +10,7 @@ import { limits } from '../../limits/limits.ts'
 import { required } from '../../observe/invariants.ts'
 import { deadlineIn, type Task, waitFor } from '../../scheduling/task.ts'
 import { handlerModule, type ReplyTask } from '../common/context.ts'
+import { diskCapRefusal } from '../common/disk-cap.ts'
 import { callPeer, servedBy } from '../common/peer-calls.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 import { shownError } from '../common/visibility.ts'
@@ -56,6 +57,12 @@ function* reschedule(
 ): ReplyTask<'fire'> {
   const place = yield* placeNamedBy(context, request)
   if (place === undefined) return { found: false }
+  // Firing a schedule stores a record, even if the schedule is another user's.
+  const refusal = action === 'fire' ? yield* diskCapRefusal(context, request.caller, 0) : undefined
+  if (refusal !== undefined) {
+    const { code, detail } = carriedBy('QUORATE_OVERLOADED', refusal)
+    throw new QuorateError(code, detail)
+  }
   const deadline = yield* deadlineIn(limits.plainRequestTimeoutMs)
   let failure: QuorateError
   do {

@@ -27,6 +27,7 @@ import { idempotencyWindowOf } from '../../metadata/topic-config.ts'
 import { invariant, required } from '../../observe/invariants.ts'
 import { all, type Deadline, deadlineIn, type Task, waitFor } from '../../scheduling/task.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
+import { diskCapRefusal } from '../common/disk-cap.ts'
 import { invokePeer } from '../common/peer-calls.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 import { shownRefusal } from '../common/visibility.ts'
@@ -40,7 +41,7 @@ import {
   runsOf,
 } from './send-plan.ts'
 import { checkProducer, numberingOf, type SendNumbering } from './send-producer.ts'
-import { type WriteContext, writeBatch } from './write.ts'
+import { storedBytesOf, type WriteContext, writeBatch } from './write.ts'
 
 type Context = WriteContext & Needs<'peers'>
 type Result = Sent | QuorateError
@@ -114,11 +115,12 @@ function* write(send: Send, partition: number, run: RecordRun): Task<Result[]> {
     send.numbering !== undefined ||
     (run.every(({ terms }) => terms.idempotency !== undefined) &&
       idempotencyWindowOf(send.topic.config) > limits.plainRequestTimeoutMs)
+  const refusal = yield* diskCapRefusal(send.context, send.request.caller, storedBytesOf(item))
   /** True once an attempt may have stored the records, or may still do so. */
   let isUncertain = false
   const reported = (result: Result): Result => (isUncertain ? asUncertain(result) : result)
   for (;;) {
-    const answer = yield* attempt(send, item, isRepeatable)
+    const answer = yield* attempt(send, item, isRepeatable, refusal)
     if (!(answer instanceof QuorateError)) {
       const isFirst = send.numbering?.isRetry === false && !isUncertain
       return isFirst && answer.duplicate
@@ -149,6 +151,7 @@ function* attempt(
   { context, request: { caller }, deadline }: Send,
   item: WriteItem,
   isRepeatable: boolean,
+  refusal: string | undefined,
 ): Task<WriteResult | QuorateError> {
   const { cluster } = context
   const leftMs = deadline.leftMs()
@@ -161,7 +164,11 @@ function* attempt(
     return new QuorateError('QUORATE_TIMEOUT', undefined, { outcome: 'not-applied' })
   if (leader === undefined) return new QuorateError('QUORATE_NO_LEADER')
   if (leader === cluster.self)
-    return checked(yield* waitFor<WriteResult>((done) => writeBatch(context, item, caller, done)))
+    return checked(
+      yield* waitFor<WriteResult>((done) => writeBatch(context, item, caller, done, refusal)),
+    )
+  // Only this node knows that the caller is over its disk quota, so another leader cannot be asked about a duplicate.
+  if (refusal !== undefined) return new QuorateError('QUORATE_OVERLOADED', refusal)
   const body = [{ ...item, topicId: cluster.topicIds.toClient(item.topicId) }]
   const onBehalfOf = item.bundle && caller
   const forwarded = { verb: 'write', topic: '', group: '', body, onBehalfOf } as const

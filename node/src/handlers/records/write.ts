@@ -19,6 +19,7 @@ import type { AuditActor, Caller } from '../../api/caller.ts'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
+import { heldCopies } from '../../partition/intake/disk-caps.ts'
 import type { WriteCommand } from '../../partition/interface/partition-message.ts'
 import { prepareRecurrence } from '../../partition/schedules/tick-times.ts'
 import type { Steps } from '../../scheduling/steps.ts'
@@ -37,6 +38,7 @@ export type WriteContext = Needs<
   | 'guard'
   | 'shares'
   | 'held'
+  | 'diskCaps'
   | 'host'
   | 'cluster'
   | 'metadata'
@@ -89,16 +91,32 @@ function* writeItems(context: Context, request: ApiRequest<'write'>): Steps {
   }
 }
 
-/** Passes one batch to this node's replica, which refuses it unless it is the leader. Calls `respond` exactly once. */
+/** Returns the most that a batch can add to the size of a replica, for the sender's disk quota. */
+export function storedBytesOf({ batch, bundle }: WriteItem): number {
+  return (bundle ? heldCopies : 1) * batch.byteLength
+}
+
+interface BatchSender {
+  readonly caller: Caller
+  readonly marksResend: boolean
+  /** The verdict of the caller's disk quota, if that has been asked already. */
+  readonly quota?: { readonly refusal: string | undefined }
+}
+
+/**
+ * Passes one batch to this node's replica, which refuses it unless it is the leader. Calls `respond` exactly once. The
+ * caller's disk quota must have been asked, and `refusal` is its answer.
+ */
 export function writeBatch(
   context: WriteContext,
   item: WriteItem,
   caller: Caller,
   respond: (result: WriteResult) => void,
+  refusal?: string,
 ): void {
   context.shares.begin(
     caller,
-    writeSteps(context, item, { caller, marksResend: true }, respond),
+    writeSteps(context, item, { caller, marksResend: true, quota: { refusal } }, respond),
     (error) => {
       respond(failed(item, 'QUORATE_INTERNAL'))
       throw error
@@ -109,7 +127,7 @@ export function writeBatch(
 function* writeSteps(
   context: WriteContext,
   item: WriteItem,
-  sender: { readonly caller: Caller; readonly marksResend: boolean },
+  sender: BatchSender,
   respond: (result: WriteResult) => void,
   actor: AuditActor = sender.caller,
 ): Steps {
@@ -129,9 +147,13 @@ function* writeSteps(
       : { header: validateNativeBatch(batch, bytesMax) }
     const command: WriteCommand = { type: 'write', ...checked, batch, caller, marksResend, respond }
     if (command.bundle !== undefined) yield* prepareTimers(context, command.bundle)
-    if (!partition.send(audited(context, item, actor, command))) {
-      respond(failed(item, 'QUORATE_OVERLOADED'))
+    const pass = (refusal: string | undefined): void => {
+      const judged = refusal === undefined ? command : { ...command, refusal }
+      if (!partition.send(audited(context, item, actor, judged)))
+        respond(failed(item, 'QUORATE_OVERLOADED'))
     }
+    if (sender.quota !== undefined) pass(sender.quota.refusal)
+    else context.diskCaps.admit(caller.login?.user, storedBytesOf(item), pass)
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error
     respond(refused(item, error))

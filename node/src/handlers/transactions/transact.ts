@@ -24,7 +24,7 @@ import {
   transactNeeds,
   validateNativeBatch,
 } from '@quorate/protocol/private'
-import type { AuditActor } from '../../api/caller.ts'
+import type { AuditActor, Caller } from '../../api/caller.ts'
 import { type ApiRequest, invalidRequest } from '../../api/request.ts'
 import { heldLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
@@ -32,7 +32,8 @@ import { invariant } from '../../observe/invariants.ts'
 import type { MayProduce } from '../../partition/checks/producer-members.ts'
 import { clockErrorMs, unlessDueInTime } from '../../partition/held/held-delay-rules.ts'
 import type { HeldOperation, OtherPartitions, Transacted } from '../../partition/held/node-holds.ts'
-import { allRefused } from '../../partition/held/transact-queue.ts'
+import { allRefused, batchBytesOf } from '../../partition/held/transact-queue.ts'
+import { heldCopies } from '../../partition/intake/disk-caps.ts'
 import { schedules } from '../../partition/parts/schedules.ts'
 import { type ShardId, shardKey } from '../../storage/log/log-entry.ts'
 import { isAllowed, refusalOf } from '../common/authorize.ts'
@@ -51,6 +52,7 @@ export type TransactContext = Needs<
   | 'held'
   | 'checks'
   | 'deadLetterIndexes'
+  | 'diskCaps'
   | 'host'
   | 'metadataLog'
   | 'peers'
@@ -142,13 +144,36 @@ function serveTransact(context: TransactContext, request: ApiRequest<'transact'>
     typeof result === 'string' || result.detail === undefined
       ? result
       : { ...result, detail: shownRefusal(context, request, result.detail) }
-  transactFor(context, request.onBehalfOf ?? request.caller, shard, admitted, (answers) => {
+  const respond: Transacted = (answers) => {
     invariant(answers.length === admitted.length, 'each operation has a result')
     const rest = answers.values()
     const results = own.map((result) => result ?? shown(rest.next().value!))
     const leader = context.held.led.has(shardKey(shard)) ? undefined : leaderHint(context, shard)
     request.respond({ results, leader })
-  })
+  }
+  withinDiskCap(context, request.caller, admitted, (judged) =>
+    transactFor(context, request.onBehalfOf ?? request.caller, shard, judged, respond),
+  )
+}
+
+/**
+ * Passes the operations to `next`, and marks those that have a batch if the caller is over its disk quota. The others
+ * are never refused, so that an open transaction can always end.
+ */
+function withinDiskCap(
+  { diskCaps }: TransactContext,
+  { login }: Caller,
+  operations: readonly HeldOperation[],
+  next: (operations: readonly HeldOperation[]) => void,
+): void {
+  const bytes = operations.reduce((sum, operation) => sum + batchBytesOf(operation), 0)
+  const marked = (refusal: string): HeldOperation[] =>
+    operations.map((each) => (batchBytesOf(each) > 0 ? { ...each, refusal } : each))
+  if (bytes === 0) next(operations)
+  else
+    diskCaps.admit(login?.user, heldCopies * bytes, (refusal) =>
+      next(refusal === undefined ? operations : marked(refusal)),
+    )
 }
 
 /** Works like `transactHere`, and audits the schedules that the operations end. */

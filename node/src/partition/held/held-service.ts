@@ -154,7 +154,9 @@ export class HeldService implements LeaderService, LedHolds {
 
   transact(operations: readonly HeldOperation[], done: Transacted): void {
     const refusal = this.#refusalOfRequest(operations)
+    const overQuota = this.#quotaRefusals(operations)
     if (refusal !== undefined) done(allRefused(operations, refusal))
+    else if (overQuota !== undefined) done(overQuota)
     else if (operations.length === 0) done([])
     else {
       this.#queue.gather(operations, done)
@@ -180,6 +182,21 @@ export class HeldService implements LeaderService, LedHolds {
       deadlineOf(operation.id) > nowMs &&
       this.#roomFor(operation, admission) === 'none'
     return operations.every(isRefused) ? error : undefined
+  }
+
+  /**
+   * Returns the results of a request that the sender's disk quota refuses as a whole. It gets no log entry, because its
+   * retries would otherwise take more and more space.
+   */
+  #quotaRefusals(operations: readonly HeldOperation[]): TransactResult[] | undefined {
+    const { admission } = this.leadership
+    if (admission === undefined || !operations.every((each) => 'refusal' in each)) return undefined
+    const nowMs = this.leadership.clusterTimeMs()
+    const results = operations.flatMap((operation) => {
+      const isInTime = 'batch' in operation && deadlineOf(operation.id) > nowMs
+      return (isInTime && this.#unlessWithinQuota(operation, admission)) || []
+    })
+    return results.length === operations.length ? results : undefined
   }
 
   /** Holds a batch of a Kafka transaction in an entry of its own, and returns its provisional offset. */
@@ -361,7 +378,10 @@ export class HeldService implements LeaderService, LedHolds {
   #admit(operation: HeldOperation, draft: CompoundDraft): TransactResult {
     draft.reserve(batchBytesOf(operation))
     expireIfLate(operation, draft)
-    const refusal = this.#unlessWritable(operation, draft) ?? this.#unlessTaken(operation, draft)
+    const refusal =
+      this.#unlessWithinQuota(operation, draft) ??
+      this.#unlessWritable(operation, draft) ??
+      this.#unlessTaken(operation, draft)
     if (refusal !== undefined) return refusal
     if (operation.kind === 'commit') return this.#commit(operation, draft)
     if (operation.kind === 'ask') return judgeAsk(operation.id, draft)
@@ -381,6 +401,21 @@ export class HeldService implements LeaderService, LedHolds {
     const result = this.#judgeAsParticipant(operation, draft)
     this.#follow(operation.id, before, this.hold(operation.id))
     return result
+  }
+
+  /** Refuses a new batch from a user that is over its disk quota. A repeated or late request gets its usual answer. */
+  #unlessWithinQuota(
+    operation: HeldOperation,
+    state: Pick<CompoundDraft, 'part'>,
+  ): TransactResult | undefined {
+    if (!('batch' in operation) || operation.refusal === undefined) return undefined
+    const isDecided = operation.kind !== 'commit' && this.#isDecided(operation.id, state)
+    if (isDecided || this.#isKnown(operation, state)) return undefined
+    return { error: 'QUORATE_OVERLOADED', detail: operation.refusal }
+  }
+
+  #isDecided(id: string, state: Pick<CompoundDraft, 'part'>): boolean {
+    return !['open', 'unknown'].includes(state.part(holds).stateOf(id))
   }
 
   /**

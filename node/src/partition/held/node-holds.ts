@@ -50,17 +50,23 @@ export interface Reschedule {
   readonly target: number | string
 }
 
+interface CappedOperation {
+  /** Set if the sender is over its disk quota. The operation's batch is then refused with this detail, if it is new. */
+  readonly refusal?: string
+}
+
 /** An operation whose topic ids are the cluster's internal ones and whose batch is validated. */
 export type HeldOperation =
-  | Exclude<TransactOperation, CommitOperation | { kind: 'check-delay' }>
-  | (CommitOperation & {
-      /**
-       * Settles the records that the transaction consumes. It is called when nothing else prevents the
-       * commit. If it returns `done`, it has passed at most 16 KiB of settlements to the cursor writer, and
-       * they go into the same entry as the commit.
-       */
-      readonly settle?: (() => SettlementResult) | undefined
-    })
+  | (Exclude<TransactOperation, CommitOperation | { kind: 'check-delay' }> & CappedOperation)
+  | (CommitOperation &
+      CappedOperation & {
+        /**
+         * Settles the records that the transaction consumes. It is called when nothing else prevents the
+         * commit. If it returns `done`, it has passed at most 16 KiB of settlements to the cursor writer, and
+         * they go into the same entry as the commit.
+         */
+        readonly settle?: (() => SettlementResult) | undefined
+      })
   | { readonly kind: 'release'; readonly id: string; readonly byCoordinator: true }
   | { readonly kind: 'ask' | 'drop'; readonly id: string; readonly byClient: true }
   /**

@@ -1,7 +1,7 @@
 // Decides what pausing or resuming a schedule does, and what firing a timer or a schedule does. Each of these only
 // changes a due time, so the usual code releases the record or writes the tick. This file does no IO.
 
-import type { TransactResult } from '@quorate/protocol'
+import { carrying, type TransactResult } from '@quorate/protocol'
 import { pausedDueMs } from '@quorate/protocol/private'
 import { delays } from '../parts/delays.ts'
 import type { Schedule } from '../parts/held-change.ts'
@@ -17,7 +17,13 @@ import type { HoldRefusal } from './transaction-rules.ts'
 /** A schedule cannot be fired if its last tick lies further ahead than this, because its ticks only move forward. */
 const aheadMsMax = 5000
 
-type Leader = Pick<LeaderContext, 'clusterTimeMs' | 'storage' | 'wouldRefuse'>
+/** The user is not named, because only a monitor may learn who has set a schedule. */
+const setterOverQuota = carrying(
+  'QUORATE_DISK_QUOTA_EXCEEDED',
+  'the user who set this schedule is over its quota; see: quorate user top',
+)
+
+type Leader = Pick<LeaderContext, 'clusterTimeMs' | 'diskCaps' | 'storage' | 'wouldRefuse'>
 
 /** Decides the operation, whose type explains the verdicts. `changed` is called if it has added a change to the draft. */
 export function judgeReschedule(
@@ -32,6 +38,8 @@ export function judgeReschedule(
   if (number === undefined || record === undefined) return 'unknown'
   const schedule = draft.part(schedules).get(number)
   if (schedule === undefined && action !== 'fire') return 'unknown'
+  if (action === 'fire' && leader.diskCaps.isExceeded(draft.part(schedules).setterOf(number)?.user))
+    return { error: 'QUORATE_OVERLOADED', detail: setterOverQuota }
   const wasPaused = draft.part(schedules).isPaused(number)
   const isPaused = action === 'fire' ? wasPaused : action === 'pause'
   const wanted = schedule ? dueTimeAfter(action, schedule, leader) : leader.clusterTimeMs()

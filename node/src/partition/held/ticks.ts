@@ -3,7 +3,8 @@
 // is due, and gets it back once its ticks are committed.
 //
 // Ticks are new records, so they wait while producers are refused: on a full disk, at the backlog limit, or while the
-// cluster is degraded. They are then overdue, as after an outage.
+// cluster is degraded. They are then overdue, as after an outage. The ticks of a user that is over its disk quota wait
+// too, but those of other users go on.
 
 import type { Chunks, RecordInput } from '@quorate/protocol'
 import { pausedDueMs } from '@quorate/protocol/private'
@@ -68,6 +69,9 @@ export class Ticks {
   /** The schedules whose templates have not been read yet, oldest first. */
   readonly #queued: number[] = []
   #loaded: Loaded[] = []
+  /** The schedules that wait for the disk quota of the user who set them, and the time at which they are queued again. */
+  readonly #capped: number[] = []
+  #cappedUntilMs = 0
   #isReading = false
   #uncommitted: Proposal | undefined
   #finished: number[] = []
@@ -83,7 +87,7 @@ export class Ticks {
   }
   /** Whether `propose` has something to do. */
   get isDue(): boolean {
-    return this.#queued.length + this.#loaded.length > 0
+    return this.#queued.length + this.#loaded.length + this.#capped.length > 0
   }
 
   add(number: number): void {
@@ -108,6 +112,8 @@ export class Ticks {
   propose(draft: CompoundDraft): void {
     if (!this.isDue || this.#isReading || this.#uncommitted !== undefined || this.#mustWait())
       return
+    if (this.#capped.length > 0) this.#retryCapped(draft)
+    if (this.#queued.length + this.#loaded.length === 0) return
     if (this.#loaded.length === 0) this.#read(draft)
     if (this.#isReading) return
     const proposal: Proposal = { index: 0, steps: 0, byteLength: 0, finished: [], skips: [] }
@@ -130,6 +136,20 @@ export class Ticks {
     delete this.#loaded.at(-1)?.turn
     leadership.wakeAt(nowMs + retryMs)
     return true
+  }
+
+  /** Queues the waiting schedules whose users are below their quotas again. It reads no template for the others. */
+  #retryCapped(draft: CompoundDraft): void {
+    const { clock, diskCaps } = this.#leadership
+    if (clock.monotonicMs() >= this.#cappedUntilMs) {
+      this.#cappedUntilMs = clock.monotonicMs() + retryMs
+      for (const number of this.#capped.splice(0)) {
+        const isExceeded = diskCaps.isExceeded(draft.part(schedules).setterOf(number)?.user)
+        if (isExceeded) this.#capped.push(number)
+        else this.#queued.push(number)
+      }
+    }
+    if (this.#capped.length > 0) this.#leadership.wakeAt(this.#cappedUntilMs)
   }
 
   #read(draft: CompoundDraft): void {
@@ -173,6 +193,11 @@ export class Ticks {
     loaded.turn ??= beginTurn(schedule, batch, draft, nowMs)
     const { template, due } = loaded.turn
     if (due === undefined) return !this.#search(number, loaded.turn, draft, proposal)
+    const user = draft.part(schedules).setterOf(number)?.user
+    if (!this.#leadership.diskCaps.tryAdmit(user, batch.byteLength)) {
+      this.#capped.push(number)
+      return true
+    }
     const throughMs = required(due.ticks.shift(), 'a tick remains')
     const bytes = tickBatch(template, schedule.recurrence, throughMs)
     const nextMs = due.ticks[0] ?? due.nextMs

@@ -34,6 +34,8 @@ export interface WriteCommand {
   /** Set for a batch of a Kafka transaction, which is held until that transaction commits. */
   readonly transaction?: OpenKafkaTransaction | undefined
   readonly caller?: Caller
+  /** Set if the sender is over its disk quota. The batch is then refused with this detail, unless it is a duplicate. */
+  readonly refusal?: string | undefined
   /**
    * True if the sender applies its own backpressure (handlers/kafka/write-window.ts). The partition then accepts the
    * write even if its write queue is full.

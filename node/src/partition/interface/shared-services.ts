@@ -20,6 +20,7 @@ import { AttemptLog } from '../inspection/attempt-log.ts'
 import { Senders } from '../inspection/senders.ts'
 import { Traffic } from '../inspection/traffic.ts'
 import { Degrading } from '../intake/degrading.ts'
+import { DiskCaps } from '../intake/disk-caps.ts'
 import { FullDisks } from '../intake/full-disks.ts'
 import { KeyCapacity } from '../intake/key-capacity.ts'
 import { MemoryShortages } from '../intake/memory-shortages.ts'
@@ -38,6 +39,7 @@ export interface SharedServices {
   readonly compaction: NodeCompaction
   readonly degrading: Degrading
   readonly fullDisks: FullDisks
+  readonly diskCaps: DiskCaps
   readonly keyCapacity: KeyCapacity
   readonly shortages: MemoryShortages
   readonly deadLetterIndexes: DeadLetterIndexes
@@ -88,6 +90,7 @@ export function createSharedServices(
     compaction: new NodeCompaction(),
     degrading: new Degrading(metadata),
     fullDisks: new FullDisks(),
+    diskCaps: new DiskCaps(),
     keyCapacity: new KeyCapacity(dependencies.memory.idempotencyKeyBytes),
     shortages: new MemoryShortages(),
     deadLetterIndexes: new DeadLetterIndexes(metadata),

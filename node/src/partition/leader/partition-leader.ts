@@ -166,6 +166,10 @@ export class PartitionLeader implements LeaderContext {
     return this.#admission
   }
 
+  get diskCaps(): LeaderContext['diskCaps'] {
+    return this.#dependencies.shared.diskCaps
+  }
+
   /** True once an entry of this leader's own term has been applied. */
   get ready(): boolean {
     return this.#admission !== undefined

@@ -192,7 +192,7 @@ export class WriteService implements LeaderService {
     const isResend = decision.kind === 'duplicate'
     const timed = answeringTimestamp(given, isResend, admission, host, run.appendTimeMs)
     const write = isMarked ? marked(timed) : timed
-    const refusal = isResend ? undefined : this.#leadership.intakeRefusal()
+    const refusal = isResend ? undefined : (given.refusal ?? this.#leadership.intakeRefusal())
     if (refusal !== undefined) this.#queue.refuse(write, 'QUORATE_OVERLOADED', undefined, refusal)
     else if (write.bundle !== undefined && decision.kind !== 'refused') {
       this.#admitBundle(write, write.bundle, decision, new CompoundDraft(run, admission), evicted)
