@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { createInterface } from 'node:readline'
 import { isWebToken } from '@quorate/node/access/external-identity'
 import { passwordVerifier, tokenVerifier } from '@quorate/node/access/verifiers'
+import { normalizeCertificateId } from '@quorate/node/text/certificate-names'
 import { decodePublicNkey, type UserDescription, type Verifier } from '@quorate/protocol/private'
 import type { CliCommand } from '../common/command.ts'
 import { InterruptedError, UsageError } from '../common/errors.ts'
@@ -80,7 +81,8 @@ export async function wantedCredential(
     )
   }
   if (nkey !== undefined) return { verifier: { kind: 'nkey', publicKey: checkedNkey(nkey) } }
-  if (certificate !== undefined) return { verifier: certificateVerifier(certificate) }
+  if (certificate !== undefined)
+    return { verifier: { kind: 'certificate', id: normalizeCertificateId(certificate) } }
   if (oidc !== undefined) return { verifier: claimVerifier(oidc) }
   if (token) return { kind: 'token' }
   if (!passwordStdin) return {}
@@ -104,10 +106,6 @@ export function newCredential(wanted: Wanted, user?: UserDescription): NewCreden
   const password = wanted.password ?? random(16)
   const verifier = passwordVerifier(password, user?.salt ?? random(16), isGenerated)
   return { verifier, secret: { password }, isGenerated }
-}
-
-function certificateVerifier(id: string): Verifier {
-  return { kind: 'certificate', id }
 }
 
 function claimVerifier(text: string): Verifier {

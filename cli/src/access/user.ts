@@ -148,7 +148,7 @@ async function runRotate(name: string, options: RotateOptions): Promise<void> {
   checkOut(options.out)
   const wanted = await wantedCredential(options)
   const finish = userCommand('rotate', name, '--finish', options)
-  await withClient(options, async (client, target) => {
+  const hadNone = await withClient(options, async (client, target) => {
     const user = await describeUser(client, name)
     if (user.credentials.length > 1) {
       const detail = `${name} already has two credentials, because an earlier rotation is unfinished`
@@ -156,9 +156,12 @@ async function runRotate(name: string, options: RotateOptions): Promise<void> {
         next: `if all clients use the newer one, drop the older: ${finish}; otherwise drop the newer: ${userCommand('rotate', name, '--cancel', options)}`,
       })
     }
-    const text = `added a second credential to ${name}`
+    const isFirst = user.credentials.length === 0
+    const text = `added a ${isFirst ? '' : 'second '}credential to ${name}`
     await issue(client, target, { name }, newCredential(wanted, user), options, text)
+    return isFirst
   })
+  if (hadNone) return
   process.stderr.write(
     `next, when all clients use the new credential, drop the old one: ${finish}\n`,
   )
@@ -200,6 +203,8 @@ async function issue(
   const shown = out === undefined && isGenerated ? secret : {}
   const lines = [
     out === undefined ? text : `${text}, and wrote the credentials to ${out}`,
+    // The id is shown, because it may be spelled differently than it was given.
+    ...(verifier.kind === 'certificate' ? [`certificate: ${printable(verifier.id)}`] : []),
     ...Object.entries(shown).map(([kind, value]) => `${kind}: ${value}`),
   ]
   const result = { ...change, ...shown, ...(out !== undefined && { file: out }) }
@@ -234,12 +239,15 @@ async function runDescribe(name: string, options: ClientOptions): Promise<void> 
 }
 
 function userText(user: UserDescription): string {
-  const { name, role, credentials, certificates = [], claims = [], grants, quota } = user
+  const { name, role, credentials, certificates = [], claims = [], scram, grants, quota } = user
   const rotation = credentials.length > 1 ? ' (a rotation is unfinished)' : ''
   return [
     `user: ${name}`,
     `role: ${role ?? 'none'}`,
-    `credentials: ${credentials.join(', ')}${rotation}`,
+    `credentials: ${credentials.join(', ') || 'none'}${rotation}`,
+    ...(scram === undefined
+      ? []
+      : [`  a Kafka tool has set the password, for ${scram.join(' and ')}`]),
     ...certificates.map((id) => `  --certificate ${printable(shellWord(id))}`),
     ...claims.map((claim) => `  --oidc ${printable(shellWord(claim))}`),
     ...(quota === undefined ? [] : [`quota: ${quotaText(quota)}`]),

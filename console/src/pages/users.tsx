@@ -41,7 +41,7 @@ const columns: readonly Column<UserDescription>[] = [
     sortBy: ({ role }) => role ?? '~',
     cell: ({ role }) => role ?? <None />,
   },
-  { title: 'Credentials', cell: ({ credentials }) => credentials.join(', ') },
+  { title: 'Credentials', cell: ({ credentials }) => credentials.join(', ') || <None /> },
   {
     title: 'Grants',
     kind: 'wide',
@@ -115,7 +115,7 @@ export function UserPage({ name }: { name: string }): VNode {
       parents={[{ label: 'Users', href: href(['users']) }]}
       description={
         user &&
-        `${user.role ? `Has the role ${user.role}` : 'Has no role'}, and logs in with: ${visible(loginsOf(user).join(', '))}.`
+        `${user.role ? `Has the role ${user.role}` : 'Has no role'}, and logs in with: ${visible(loginsOf(user).join(', ') || 'nothing yet')}.`
       }
     >
       <Await loaded={loaded}>
@@ -285,7 +285,11 @@ function AddGrant({ name }: { name: string }): VNode {
         {grant.right !== 'backup' && (
           <TextField
             label="On"
-            hint="A topic, group or subject, or a pattern."
+            hint={
+              grant.right === 'acl'
+                ? 'A Kafka ACL, such as DESCRIBE topic orders.'
+                : 'A topic, group or subject, or a pattern.'
+            }
             value={grant.on}
             onInput={(on) => setGrant({ ...grant, on: on.trim() })}
           />

@@ -77,6 +77,8 @@ import { firstLevel } from '@quorate/protocol/private'
  *   Kafka groups may use the consumer protocol, which adds three changes and two kinds of row to `$kafka`.
  *   `backup-recent` reads many logs with one request.
  *   The access table has quotas, with the command `set-default-quota`, and the credentials `certificate` and `oidc`.
+ *   It also has the command `alter-users`, the grant `acl`, the `principal` of a grant, the credential `scram`, and users
+ *   without a credential.
  *   Requests between nodes ask what the users send and read, and how large the topics are.
  *
  * Topic options name their own levels, in protocol/src/options/topic-options.ts. From level 6 on, `create-topic`

@@ -121,8 +121,20 @@ export function registerNodeMetrics(metrics: Metrics, sources: MetricSources): v
   registerMeshMetrics(metrics, open.mesh())
   registerStorageMetrics(metrics, sources.storage)
   registerTlsMetrics(metrics, sources)
+  registerIssuerMetrics(metrics, sources)
   registerClockMetrics(metrics, sources)
   registerBackupMetrics(metrics, sources)
+}
+
+function registerIssuerMetrics(
+  metrics: Metrics,
+  { environment: { issuerKeys } }: MetricSources,
+): void {
+  metrics.gauge(
+    'quorate_oidc_issuer_up',
+    "1 if the node's last attempt to fetch the keys of its OpenID Connect issuer succeeded, and otherwise 0. It is absent without --oidc-issuer.",
+    () => (issuerKeys === undefined ? [] : Number(!issuerKeys.isFailing)),
+  )
 }
 
 function registerBackupMetrics(metrics: Metrics, sources: MetricSources): void {
