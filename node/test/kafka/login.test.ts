@@ -211,7 +211,7 @@ describe('a locked node', () => {
     expect(slow.ask('ApiVersions', 3, {})?.errorCode).toBe(0)
     expect(slow.ask('SaslHandshake', 1, { mechanism: 'GSSAPI' })).toEqual({
       errorCode: errors.UNSUPPORTED_SASL_MECHANISM,
-      mechanisms: ['PLAIN', scram, 'SCRAM-SHA-512'],
+      mechanisms: ['PLAIN', scram, 'SCRAM-SHA-512', 'OAUTHBEARER'],
     })
     rig.pass(601_000)
     const reasons = ['login-refused', 'frame-too-large', 'protocol-error', 'connect-timeout']

@@ -9,17 +9,10 @@ import { type ApiName, apiNames, type KafkaResponse, messages } from './wire/mes
  */
 export const unservedApis: Readonly<Record<number, string>> = {
   27: 'WriteTxnMarkers',
-  29: 'DescribeAcls',
-  30: 'CreateAcls',
-  31: 'DeleteAcls',
   34: 'AlterReplicaLogDirs',
   43: 'ElectLeaders',
   45: 'AlterPartitionReassignments',
   46: 'ListPartitionReassignments',
-  48: 'DescribeClientQuotas',
-  49: 'AlterClientQuotas',
-  50: 'DescribeUserScramCredentials',
-  51: 'AlterUserScramCredentials',
   55: 'DescribeQuorum',
   61: 'DescribeProducers',
   65: 'DescribeTransactions',

@@ -10,6 +10,7 @@ import { runTask } from '../../scheduling/task.ts'
 import type { Payer } from '../../scheduling/time-shares.ts'
 import { handshakeProblem, TlsUpgrade } from '../common/tls-upgrade.ts'
 import type { CloseCause, KafkaDoorContext } from './door-context.ts'
+import { KafkaLogin } from './login.ts'
 import { KafkaPipeline } from './pipeline.ts'
 import { type FrameReply, KafkaRequests } from './requests.ts'
 
@@ -28,12 +29,18 @@ type State = 'silent' | 'upgrading' | 'open' | 'hung-up' | 'closing' | 'flushing
 const healthCheckMs = 1000
 /** A client id can have 32 KiB, and /connz lists a thousand connections at once. */
 const shownClientIdLengthMax = 300
+/**
+ * A connection whose login has expired stays open until it has been quiet for this time. Java's client and kafkajs log in
+ * again only before their next request, which may follow a response that was sent after the expiry.
+ */
+const renewalMs = 1000
 const silentText = 'the client sent nothing; a NATS client should connect to the port of --listen'
 
 export class KafkaConnection implements LinkHandlers {
   readonly #context: KafkaDoorContext
   readonly #link: NetworkLink
   readonly #caller: ConnectedCaller
+  readonly #login: KafkaLogin
   readonly #requests: KafkaRequests
   readonly #pipeline: KafkaPipeline
   readonly #gone: () => void
@@ -67,11 +74,13 @@ export class KafkaConnection implements LinkHandlers {
     this.#activeMs = this.#acceptedMs
     this.#heardMs = this.#acceptedMs
     this.#caller = new ConnectedCaller('kafka', id, link.peer)
-    this.#requests = new KafkaRequests(context, this.#caller)
+    this.#login = new KafkaLogin(context, this.#caller, (cause) => this.close(cause))
+    this.#requests = new KafkaRequests(context, this.#caller, this.#login)
     this.#pipeline = new KafkaPipeline(context, {
-      user: () => this.#caller.login?.user,
+      caller: this.#caller,
+      identify: () => this.#login.admitByCertificate() ?? this.#leaveStrangers(),
       isBacklogged: () => this.#unsentBytes > context.limits.backlogBytesMax,
-      isLoggingIn: () => this.#lacksLogin || this.#requests.login.isNegotiating,
+      isLoggingIn: () => !this.#login.isAdmitted && (this.#mustLogIn || this.#login.isNegotiating),
       isProduce: (frame) => this.#requests.isProduce(frame),
       serve: (frame, done) => this.#serve(frame, done),
       send: (frame) => this.#send(frame),
@@ -83,7 +92,7 @@ export class KafkaConnection implements LinkHandlers {
 
   /** True if the client is served without a login. */
   get isAnonymous(): boolean {
-    const { isAdmitted, authentication } = this.#requests.login
+    const { isAdmitted, authentication } = this.#login
     return this.#state === 'open' && isAdmitted && authentication === undefined
   }
 
@@ -92,7 +101,7 @@ export class KafkaConnection implements LinkHandlers {
   }
 
   get #lacksLogin(): boolean {
-    return this.#mustLogIn && !this.#requests.login.isAdmitted
+    return this.#mustLogIn && !this.#login.isAdmitted
   }
 
   /** Describes the connection for monitoring. Returns undefined if it is closing, or still lacks a required login. */
@@ -145,7 +154,8 @@ export class KafkaConnection implements LinkHandlers {
         this.drop({ reason: 'protocol-error', text: `TLS: ${handshakeProblem(error)}` })
       else if (this.#state === 'silent' && nowMs - this.#acceptedMs >= healthCheckMs)
         this.drop({ reason: 'idle', text: silentText })
-      else if (this.#state !== 'open' || this.#lacksLogin) this.#destroy()
+      else if (this.#state !== 'open' || (this.#lacksLogin && !this.#login.certificate))
+        this.#destroy()
       else {
         this.#state = 'hung-up'
         this.#closeByMs = nowMs + this.#context.limits.frameDeadlineMs
@@ -158,7 +168,7 @@ export class KafkaConnection implements LinkHandlers {
   /** Closes the connection at once if its login is no longer valid, or the node cannot serve Kafka clients. */
   review(): void {
     const { guard, logins, whyUnavailable } = this.#context
-    const { authentication } = this.#requests.login
+    const { authentication } = this.#login
     const isAllowed = authentication
       ? logins.isStillValid(authentication)
       : !guard.isLocked || this.#lacksLogin
@@ -172,6 +182,8 @@ export class KafkaConnection implements LinkHandlers {
     this.#attempt(() => {
       this.review()
       this.drained()
+      this.#endExpiredLogin(nowMs)
+      if (this.#pipeline.isThrottled) this.#postponeDeadlines(nowMs)
       const reason = this.#missedDeadline(nowMs)
       if (nowMs >= this.#closeByMs) this.#destroy()
       else if (reason)
@@ -188,7 +200,9 @@ export class KafkaConnection implements LinkHandlers {
     }
     this.#log(cause)
     this.#state = 'closing'
-    this.#closeByMs = this.#context.host.monotonicMs() + this.#context.limits.closeDeadlineMs
+    // An expiry is routine, so the requests in progress get all the time that they need. A producer would send
+    // unanswered ones again, and could store their records twice.
+    if (cause.reason !== 'login-expired') this.#limitClosing()
     this.#pipeline.stopReading()
     this.#adjustFlow()
     this.#proceed()
@@ -202,6 +216,30 @@ export class KafkaConnection implements LinkHandlers {
 
   get #isEnding(): boolean {
     return this.#state === 'closing' || this.#state === 'flushing' || this.#state === 'closed'
+  }
+
+  #limitClosing(): void {
+    const { host, limits } = this.#context
+    this.#closeByMs = Math.min(this.#closeByMs, host.monotonicMs() + limits.closeDeadlineMs)
+  }
+
+  /**
+   * Closes the connection if its login has expired, its requests are answered, and the client is not logging in again. A
+   * renewal that has begun gets as much time as a first login, because kafkajs fails a send if it is interrupted.
+   */
+  #endExpiredLogin(nowMs: number): void {
+    const { remainingMs, isNegotiating } = this.#login
+    if (remainingMs > 0 || !this.#pipeline.isIdle) return
+    const isOverdue = -remainingMs >= this.#context.limits.connectDeadlineMs
+    if (isOverdue || this.#pipeline.isThrottled) this.close(this.#login.expiry)
+    else if (!isNegotiating && nowMs - this.#activeMs >= renewalMs)
+      this.close({ reason: 'idle', text: this.#login.expiry.text })
+  }
+
+  /** Keeps the time for which a request waits for its user's rate from counting against the client. */
+  #postponeDeadlines(nowMs: number): void {
+    this.#activeMs = nowMs
+    if (this.#state === 'hung-up') this.#closeByMs = nowMs + this.#context.limits.frameDeadlineMs
   }
 
   #missedDeadline(nowMs: number): CloseCause['reason'] | undefined {
@@ -223,7 +261,8 @@ export class KafkaConnection implements LinkHandlers {
     if (firstByte === tlsHandshakeByte && this.#link.startTls && certificate() !== undefined) {
       this.#state = 'upgrading'
       this.#upgrade = new TlsUpgrade(this.#context, this.#link, {
-        secured: ({ version }) => {
+        secured: ({ version, clientCertificate }) => {
+          this.#login.certificate = clientCertificate
           this.#tlsVersion = version
           this.#upgrade?.cancel()
           if (this.#state === 'upgrading') this.#state = 'open'
@@ -231,7 +270,10 @@ export class KafkaConnection implements LinkHandlers {
         failed: (reason) => this.drop({ reason, text: 'the node refused the TLS handshake' }),
       })
     } else if (guard.current.isStrict)
-      this.drop({ reason: 'tls-required', text: "set the client's security.protocol to SASL_SSL" })
+      this.drop({
+        reason: 'tls-required',
+        text: "set the client's security.protocol to SASL_SSL or SSL",
+      })
     else this.#state = 'open'
   }
 
@@ -246,6 +288,7 @@ export class KafkaConnection implements LinkHandlers {
     } else if (this.#state === 'hung-up') this.#destroy()
     else if (this.#state === 'closing' && this.#pipeline.isIdle) {
       this.#state = 'flushing'
+      this.#limitClosing()
       this.#link.end()
     }
   }
@@ -279,7 +322,7 @@ export class KafkaConnection implements LinkHandlers {
   }
 
   #serve(frame: Chunks, done: (reply: FrameReply) => void): void {
-    const { host, taskHost, strangers, isOverfull } = this.#context
+    const { host, taskHost } = this.#context
     if (this.#state === 'hung-up' && !this.#requests.isProduce(frame)) {
       done({})
       return
@@ -293,12 +336,18 @@ export class KafkaConnection implements LinkHandlers {
     }
     runTask({ host: taskHost, failed }, this.#requests.serve(frame), (reply) => {
       this.#activeMs = host.monotonicMs()
-      if (!this.#lacksLogin && strangers.has(this.#displace)) {
-        strangers.delete(this.#displace)
-        if (isOverfull()) this.drop({ reason: 'connections-full' })
-      }
+      const refusal = this.#leaveStrangers()
+      if (refusal !== undefined) this.drop(refusal)
       done(reply)
     })
+  }
+
+  /** Counts the connection as a client's once it has logged in. Returns the reason to close it if there are too many. */
+  #leaveStrangers(): CloseCause | undefined {
+    const { strangers, isOverfull } = this.#context
+    if (this.#lacksLogin || !strangers.has(this.#displace)) return undefined
+    strangers.delete(this.#displace)
+    return isOverfull() ? { reason: 'connections-full' } : undefined
   }
 
   #send(frame: Chunks): void {
@@ -326,6 +375,7 @@ export class KafkaConnection implements LinkHandlers {
     this.#link.destroy()
     this.#upgrade?.cancel()
     this.#context.strangers.delete(this.#displace)
+    this.#login.end()
     this.#pipeline.abandon()
     this.#countUnsent()
     this.#gone()

@@ -13,11 +13,12 @@ import type { FrameBudget } from './budget.ts'
 import type { KafkaRequestCounts } from './door-metrics.ts'
 import type { ServeKafkaApi } from './exchange.ts'
 import type { FetchBuffers } from './fetch-buffers.ts'
+import type { FetchThrottle } from './fetch-throttle.ts'
 import type { KafkaDoorLimits } from './limits.ts'
 
 /** What the Kafka door needs from its node. */
 export interface KafkaDoorServices {
-  readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'nextTurn'>
+  readonly host: Pick<Host, 'monotonicMs' | 'setTimer' | 'clearTimer' | 'nextTurn'>
   /** The clock and timers that the code serving a Kafka request uses for its waits and deadlines. */
   readonly taskHost: TaskHost
   /** Returns the number of a new connection, which is higher than all earlier ones. */
@@ -39,6 +40,7 @@ export interface KafkaDoorContext extends KafkaDoorServices {
   readonly limits: KafkaDoorLimits
   readonly budget: FrameBudget
   readonly fetchBuffers: FetchBuffers
+  readonly fetchThrottle: FetchThrottle
   readonly requestCounts: KafkaRequestCounts
   /**
    * The connections that have not logged in yet, on a node that requires a login. Each is represented by
@@ -62,6 +64,7 @@ export interface CloseCause {
     | 'frame-too-large'
     | 'idle'
     | 'login-crowded'
+    | 'login-expired'
     | 'login-refused'
     | 'login-unjudged'
     | 'produce-failed'
@@ -72,6 +75,7 @@ export interface CloseCause {
     | 'tls-required'
     | 'unavailable'
     | 'unsupported'
+    | 'user-connections-full'
   /** The details, where the reason alone does not tell an operator what to do. */
   readonly text?: string | undefined
 }

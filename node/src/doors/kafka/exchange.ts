@@ -11,7 +11,7 @@ export interface KafkaExchange {
   /** The client's connection. It is the same object for all requests of that connection. */
   readonly caller: Caller
   readonly fetchBuffers: FetchBuffers
-  /** The most that a Fetch response should hold. It is small while many responses wait to be sent. */
+  /** The most that a Fetch response should hold. It is small while many responses wait, or if the user has a low rate. */
   readonly fetchBytesMax?: number | undefined
   readonly version: number
   readonly clientId: string
@@ -20,10 +20,10 @@ export interface KafkaExchange {
 }
 
 /** The APIs that the connection answers itself. They need no login. */
-export const loginApis = ['ApiVersions', 'SaslHandshake', 'SaslAuthenticate'] as const
+type LoginApi = 'ApiVersions' | 'SaslHandshake' | 'SaslAuthenticate'
 /** The APIs that the connection refuses itself. */
 export type RefusedApi = keyof typeof refusedMessages
-export type AdaptedApi = Exclude<ApiName, (typeof loginApis)[number] | RefusedApi>
+export type AdaptedApi = Exclude<ApiName, LoginApi | RefusedApi>
 
 /** Serves a request of one connection, and reports failures in the response. If it throws, the connection is closed. */
 export type ServeKafkaApi = <Api extends AdaptedApi>(

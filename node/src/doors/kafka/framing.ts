@@ -38,6 +38,12 @@ export class KafkaInput {
     return bytes && joinChunks(bytes).reduce((length, byte) => length * 256 + byte, 0)
   }
 
+  /** Returns the API key of the frame whose length was just taken, or undefined if it has not arrived. */
+  peekApiKey(): number | undefined {
+    const [high, low] = this.#unread.slice(0, 2).flatMap((chunk) => [...chunk.subarray(0, 2)])
+    return high === undefined || low === undefined ? undefined : high * 256 + low
+  }
+
   /**
    * Consumes the next `byteLength` bytes. If they have not all arrived, it returns undefined, and the next call must
    * pass the same length.

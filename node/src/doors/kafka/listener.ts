@@ -18,6 +18,7 @@ import { KafkaConnection } from './connection.ts'
 import type { CloseCause, KafkaDoorContext, KafkaDoorServices } from './door-context.ts'
 import { KafkaRequestCounts } from './door-metrics.ts'
 import { FetchBuffers } from './fetch-buffers.ts'
+import { FetchThrottle } from './fetch-throttle.ts'
 import { defaultKafkaDoorLimits, type KafkaDoorLimits } from './limits.ts'
 
 export interface KafkaDoorOptions {
@@ -55,6 +56,7 @@ export class KafkaDoor {
       strangers,
       budget: new FrameBudget(limits),
       fetchBuffers: new FetchBuffers(),
+      fetchThrottle: new FetchThrottle(services.quotas, services.host),
       requestCounts: this.requestCounts,
       unsentBytes: 0,
       isOverfull: () => this.#connections.size - strangers.size > limits.connectionsMax,

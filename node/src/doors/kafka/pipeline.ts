@@ -1,17 +1,26 @@
 // Decides when the frames of one Kafka connection are read and started, and sends their replies in the order of the
 // requests. Produce requests run together, so that they share fsyncs. Every other request runs alone, so it sees the
 // effects of all earlier ones.
+//
+// The pipeline also holds Produce requests to the user's rate. A frame that waits for the rate has no reservation and no
+// deadline, and the frames after it stay in the socket, so even a producer with `acks=0` is slowed down.
 
 import type { Chunks } from '@quorate/protocol'
+import type { QuotaHolder } from '../../access/quotas.ts'
 import type { ByteReservation } from './budget.ts'
 import type { CloseCause, KafkaDoorContext } from './door-context.ts'
 import { KafkaInput, otherProtocol } from './framing.ts'
 import type { FrameReply } from './requests.ts'
+import { messages } from './wire/messages.ts'
 
 /** What a pipeline needs from its connection. */
 export interface PipelineOwner {
-  /** Returns the name of the user who has logged in, if any. */
-  user(): string | undefined
+  readonly caller: QuotaHolder
+  /**
+   * Logs the client in by its certificate, if it has skipped SASL. The pipeline calls this before it applies a limit that
+   * depends on the user. Returns the reason to disconnect, if there is one.
+   */
+  identify(): CloseCause | undefined
   /** True while the connection's unsent responses exceed `backlogBytesMax`, because the client reads too slowly. */
   isBacklogged(): boolean
   /** True while the client may send only small frames, because it is logging in. */
@@ -37,6 +46,10 @@ interface Incoming {
    * read at once, and charged to the budget when its request starts.
    */
   readonly isLarge: boolean
+  /** True once a Produce request has been charged to its user. */
+  isPaid: boolean
+  /** Cancels the wait for the user's rate. It is set only during that wait. */
+  stopWaiting?: (() => void) | undefined
   /** The time at which the reservation of a large frame was granted. */
   grantedMs?: number
   frame?: Chunks | undefined
@@ -65,6 +78,11 @@ export class KafkaPipeline {
     return this.#running.length === 0
   }
 
+  /** True while the next frame waits because its user is over the produce rate. */
+  get isThrottled(): boolean {
+    return this.#incoming?.stopWaiting !== undefined
+  }
+
   /** True if bytes or a whole frame have arrived that `startNext` has not handled yet. */
   get hasInput(): boolean {
     return !this.input.isEmpty || this.#incoming?.frame !== undefined
@@ -80,13 +98,14 @@ export class KafkaPipeline {
   startNext(): boolean {
     this.#incoming ??= this.#mayRead() ? this.#readLength() : undefined
     const incoming = this.#incoming
-    if (incoming === undefined) return false
+    if (incoming === undefined || this.isThrottled) return false
     const { reservation, isLarge, grantedMs } = incoming
     if (isLarge && grantedMs === undefined) return false
     incoming.frame ??= this.input.take(reservation.bytes)
     if (incoming.frame === undefined) return false
     const isProduce = this.#owner.isProduce(incoming.frame)
     if (!isProduce && !this.isIdle) return false
+    if (isProduce && !incoming.isPaid && !(this.#identify() && this.#pay(incoming))) return false
     this.#incoming = undefined
     if (!isLarge) this.#context.budget.charge(reservation)
     const request = { isProduce, reservation }
@@ -97,6 +116,7 @@ export class KafkaPipeline {
 
   /** Discards the input that has not been started. */
   stopReading(): void {
+    this.#incoming?.stopWaiting?.()
     if (this.#incoming) this.#context.budget.release(this.#incoming.reservation)
     this.#incoming = undefined
     this.input.clear()
@@ -127,22 +147,57 @@ export class KafkaPipeline {
   }
 
   #readLength(): Incoming | undefined {
-    const { limits, budget, host } = this.#context
+    const { limits } = this.#context
     const length = this.input.takeLength()
     if (length === undefined) return undefined
-    const reservation = { bytes: length, user: this.#owner.user() }
-    const incoming: Incoming = { reservation, isLarge: length > limits.smallFrameBytes }
-    if (!incoming.isLarge) return incoming
+    const isLarge = length > limits.smallFrameBytes
+    if (isLarge && !this.#identify()) return undefined
+    const reservation = { bytes: length, user: this.#owner.caller.login?.user }
+    const incoming: Incoming = { reservation, isLarge, isPaid: false }
+    if (!isLarge) return incoming
     if (this.#owner.isLoggingIn() || length > limits.frameBytesMax) {
       this.#owner.close(this.#lengthRefusal(length))
       return undefined
     }
-    budget.reserve(reservation, () => {
+    // A large frame whose key has not arrived yet counts as a Produce request, which nearly all large frames are.
+    const isProduce = (this.input.peekApiKey() ?? messages.Produce.key) === messages.Produce.key
+    if (!isProduce || this.#pay(incoming)) this.#reserve(incoming)
+    return incoming
+  }
+
+  /** Returns false if the client's certificate is refused, in which case the connection is closing. */
+  #identify(): boolean {
+    const refusal = this.#owner.identify()
+    if (refusal !== undefined) this.#owner.close(refusal)
+    return refusal === undefined
+  }
+
+  /**
+   * Charges a Produce request to its user. If the user is over its rate, it returns false, and the request is charged and
+   * continues when it is this connection's turn.
+   */
+  #pay(incoming: Incoming): boolean {
+    const { quotas } = this.#context
+    const { caller } = this.#owner
+    const stopWaiting = quotas.whenAllowed(caller, 'produce', () => {
+      quotas.charge(caller, 'produce', incoming.reservation.bytes)
+      incoming.isPaid = true
+      if (incoming.stopWaiting === undefined) return
+      incoming.stopWaiting = undefined
+      if (incoming.isLarge) this.#reserve(incoming)
+      else this.#owner.changed()
+    })
+    if (!incoming.isPaid) incoming.stopWaiting = stopWaiting
+    return incoming.isPaid
+  }
+
+  #reserve(incoming: Incoming): void {
+    const { budget, host } = this.#context
+    budget.reserve(incoming.reservation, () => {
       incoming.grantedMs = host.monotonicMs()
       // If the reservation is granted at once, `startNext` is still running and needs no notification.
       if (this.#incoming === incoming) this.#owner.changed()
     })
-    return incoming
   }
 
   #lengthRefusal(length: number): CloseCause {

@@ -8,8 +8,9 @@ import type { Task } from '../../scheduling/task.ts'
 import { refusalTexts, servedVersions, unservedApis, versionRefusal } from './api-versions.ts'
 import type { CloseCause, KafkaDoorContext } from './door-context.ts'
 import { kafkaErrorName } from './door-metrics.ts'
-import { type AdaptedApi, loginApis, type RefusedApi, type ServeKafkaApi } from './exchange.ts'
-import { SaslLogin } from './sasl.ts'
+import type { AdaptedApi, RefusedApi, ServeKafkaApi } from './exchange.ts'
+import { reportedThrottleMs } from './fetch-throttle.ts'
+import type { KafkaLogin } from './login.ts'
 import {
   type ApiName,
   apiByKey,
@@ -31,13 +32,13 @@ const requestStartBytes = 8
 const softwareLengthMax = 100
 
 export class KafkaRequests {
-  readonly login: SaslLogin
   /** The client id of the latest request, for the log and for monitoring. */
   clientId = ''
   /** The client's library, as ApiVersions has named it. Older clients name none. */
   software = { name: '', version: '' }
   readonly #context: KafkaDoorContext
   readonly #caller: ConnectedCaller
+  readonly #login: KafkaLogin
   readonly #serveApi: ServeKafkaApi
   /** Set once an adapter has asked to close the connection after its response. */
   #dismissal: CloseCause | undefined
@@ -45,21 +46,21 @@ export class KafkaRequests {
     this.#dismissal = { reason: 'unavailable', text }
   }
 
-  constructor(context: KafkaDoorContext, caller: ConnectedCaller) {
+  constructor(context: KafkaDoorContext, caller: ConnectedCaller, login: KafkaLogin) {
     this.#context = context
     this.#caller = caller
     this.#serveApi = context.openSession()
-    this.login = new SaslLogin(context.logins, caller)
+    this.#login = login
   }
 
   isProduce(frame: Chunks): boolean {
-    if (this.login.expectsBareToken || frame.byteLength < requestStartBytes) return false
+    if (this.#login.expectsBareToken || frame.byteLength < requestStartBytes) return false
     return readRequestStart(frame).apiKey === messages.Produce.key
   }
 
   /** Serves one frame. The adapter starts synchronously, so pipelined Produce requests start in order. */
   *serve(frame: Chunks): Task<FrameReply> {
-    if (this.login.expectsBareToken) return yield* this.#bareToken(frame)
+    if (this.#login.expectsBareToken) return yield* this.#bareToken(frame)
     if (frame.byteLength < requestStartBytes)
       return { close: { reason: 'protocol-error', text: 'the frame ends inside its header' } }
     const start = readRequestStart(frame)
@@ -76,11 +77,8 @@ export class KafkaRequests {
       const text = `${api} version ${start.version} is not supported, only versions ${min} to ${max}`
       return this.#unsupported(api, text)
     }
-    // A client that has skipped SASL is admitted anonymously or disconnected here.
-    if (!this.login.isAdmitted && !loginApis.some((each) => each === api)) {
-      const close = yield* this.login.admitAnonymously(api)
-      if (close !== undefined) return { close }
-    }
+    const close = this.#login.admitRequest(api)
+    if (close !== undefined) return { close }
     try {
       return yield* this.#answer(api, start, frame)
     } catch (error) {
@@ -100,7 +98,7 @@ export class KafkaRequests {
         return yield* this.#reply(api, start, servedVersions)
       case 'SaslHandshake': {
         const { mechanism } = this.#read(api, start, frame)
-        return yield* this.#reply(api, start, this.login.handshake(mechanism, start.version))
+        return yield* this.#reply(api, start, this.#login.handshake(mechanism, start.version))
       }
       case 'SaslAuthenticate':
         return yield* this.#authenticate(start, this.#read(api, start, frame).authBytes)
@@ -109,6 +107,12 @@ export class KafkaRequests {
         return yield* this.#refuse(api, start, frame)
       case 'Produce':
         return yield* this.#produce(start, this.#read(api, start, frame))
+      case 'Fetch':
+        return yield* this.#reply(
+          api,
+          start,
+          yield* this.#fetch(start, this.#read(api, start, frame)),
+        )
       default:
         return yield* this.#reply(
           api,
@@ -134,7 +138,14 @@ export class KafkaRequests {
 
   *#produce(start: RequestStart, request: KafkaRequest<'Produce'>): Task<FrameReply> {
     const response = yield* this.#adapt('Produce', start, request)
-    if (request.acks !== 0) return yield* this.#reply('Produce', start, response)
+    if (request.acks !== 0) {
+      // The pipeline has charged the request, and holds the next one back for this time if the client does not.
+      const throttleTimeMs = reportedThrottleMs(
+        this.#context.quotas.delayMs(this.#caller, 'produce'),
+      )
+      const throttled = throttleTimeMs === 0 ? response : { ...response, throttleTimeMs }
+      return yield* this.#reply('Produce', start, throttled)
+    }
     const errorCode = firstError(response)
     this.#context.requestCounts.add('Produce', errorCode)
     if (errorCode === kafkaErrors.NONE) return {}
@@ -144,14 +155,29 @@ export class KafkaRequests {
     return { close: { reason: 'produce-failed', text } }
   }
 
+  /** Serves a Fetch within the user's rate. Its long poll ends with the login, so that it returns no later records. */
+  #fetch(start: RequestStart, request: KafkaRequest<'Fetch'>): Task<KafkaResponse<'Fetch'>> {
+    return this.#context.fetchThrottle.serve({
+      caller: this.#caller,
+      remainingMs: () => this.#login.remainingMs,
+      read: (bytesMax, waitMsMax) => {
+        const maxWaitMs = Math.min(request.maxWaitMs, Math.floor(waitMsMax))
+        return this.#adapt('Fetch', start, { ...request, maxWaitMs }, bytesMax)
+      },
+    })
+  }
+
   *#authenticate(start: RequestStart, token: Uint8Array): Task<FrameReply> {
-    const outcome = yield* this.login.receive(token)
-    if (!('reason' in outcome))
-      return yield* this.#reply('SaslAuthenticate', start, { errorCode: 0, authBytes: outcome })
-    // If the node could not check the login, for example because of throttling, disconnect without a response. Clients
-    // retry after a disconnect, but not after a SASL error.
-    if (outcome.reason === 'login-unjudged') return { close: outcome }
+    const outcome = yield* this.#login.receive(token)
+    if (!('reason' in outcome)) {
+      const { sessionLifetimeMs } = this.#login
+      const response = { errorCode: kafkaErrors.NONE, authBytes: outcome, sessionLifetimeMs }
+      return yield* this.#reply('SaslAuthenticate', start, response)
+    }
+    // If another attempt can succeed, for example because the node could not check this one, disconnect without a
+    // response. Clients retry after a disconnect, but not after a SASL error.
     const isWrong = outcome.reason === 'login-refused'
+    if (!isWrong && outcome.reason !== 'protocol-error') return { close: outcome }
     const refusal = {
       errorCode: isWrong ? kafkaErrors.SASL_AUTHENTICATION_FAILED : kafkaErrors.ILLEGAL_SASL_STATE,
       errorMessage: `Authentication failed: ${outcome.text}`,
@@ -161,7 +187,7 @@ export class KafkaRequests {
   }
 
   *#bareToken(frame: Chunks): Task<FrameReply> {
-    const outcome = yield* this.login.receive(joinChunks(frame))
+    const outcome = yield* this.#login.receive(joinChunks(frame))
     if ('reason' in outcome) return { close: outcome }
     const length = Buffer.alloc(4)
     length.writeUInt32BE(outcome.byteLength)
@@ -182,15 +208,17 @@ export class KafkaRequests {
     api: Api,
     { version }: RequestStart,
     request: KafkaRequest<Api>,
+    rateBytesMax = Infinity,
   ): Task<KafkaResponse<Api>> {
     const { fetchBuffers, limits, unsentBytes } = this.#context
     const isCongested = unsentBytes >= limits.responseBytesMax / 4
+    const bytesMax = Math.min(rateBytesMax, isCongested ? limits.backlogBytesMax / 2 : Infinity)
     return this.#serveApi(
       api,
       {
         caller: this.#caller,
         fetchBuffers,
-        fetchBytesMax: isCongested ? limits.backlogBytesMax / 2 : undefined,
+        fetchBytesMax: bytesMax === Infinity ? undefined : bytesMax,
         version,
         clientId: this.clientId,
         dismiss: this.#dismiss,
