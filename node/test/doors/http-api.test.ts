@@ -434,7 +434,7 @@ describe('a login to the HTTP API', () => {
     const secrets = { proven: () => 'old', accepted: () => ['old'] }
     const loginAfter = (ms: number, clusterId = 'c1') =>
       loginOfCookie(old.cookie.split('=')[2]!, { clusterId, secrets }, Date.now() + ms)
-    expect([loginAfter(0)?.user, loginAfter(cookieLifetimeMs)]).toEqual(['ada', undefined])
+    expect([loginAfter(0)?.login.user, loginAfter(cookieLifetimeMs)]).toEqual(['ada', undefined])
     expect(loginAfter(0, 'c2')).toBeUndefined()
 
     script.secrets = ['new', 'old']

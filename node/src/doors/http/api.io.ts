@@ -1,14 +1,14 @@
 // Routes the requests to the HTTP API and the console. A request to the API is checked for its origin, logged in,
-// checked for the rights that its path needs, decoded as endpoints.ts describes, and passed to the dispatcher. The door
-// loads this file with the first such request, so that it does not slow down the start of a node.
+// checked for the rights that its path needs, held back by its user's quota, decoded as endpoints.ts describes, and passed
+// to the dispatcher. The door loads this file with the first such request, so that it does not slow down a node's start.
 
 import { performance } from 'node:perf_hooks'
 import { QuorateError } from '@quorate/protocol'
 import { httpApiPrefix, largeRecordAdvice } from '@quorate/protocol/private'
+import type { SignIn } from '../../access/issuer/sign-in.ts'
 import type { EventLog } from '../../observe/log.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import { ConsoleFiles, pageText } from './console-files.io.ts'
-import { setCookie } from './cookie.ts'
 import {
   decodedBody,
   type Endpoint,
@@ -19,21 +19,16 @@ import {
 } from './endpoints.ts'
 import { openStream, retryAnswer } from './event-stream.io.ts'
 import { type Exchange, waitMsOf } from './exchange.io.ts'
-import {
-  type ApiNode,
-  type HttpIdentity,
-  identify,
-  lapseOf,
-  logIn,
-  requireLogin,
-  sessionOf,
-} from './identity.ts'
+import { type ApiNode, type HttpIdentity, identify, lapseOf, requireLogin } from './identity.ts'
 import { parseBody } from './json-body.ts'
 import type { HttpLimits } from './limits.ts'
 import { openApiDocument } from './openapi.ts'
 import { hostProblem, type KnownSites, originProblem, urlOfHost } from './origins.ts'
-import { invalid, type RequestFields, shown } from './parameters.ts'
+import { invalid, shown } from './parameters.ts'
+import { QuotaGate } from './quota-gate.io.ts'
+import { RequestQuota } from './request-quota.io.ts'
 import { type PathParameters, Router } from './router.ts'
+import { SessionRoutes } from './session-routes.io.ts'
 import {
   type ApiAnswer,
   apiHeaders,
@@ -49,6 +44,8 @@ export interface ApiOptions {
   node?(): ApiNode | undefined
   /** The values of `--http-url`. */
   readonly urls?: readonly string[] | undefined
+  /** The issuer with which people sign in to the console, if the node has `--oidc-client-id`. */
+  readonly signIn?: SignIn | undefined
   /** The folder with the console's files, if it is not the one in the package. */
   readonly consoleFolder?: string | undefined
 }
@@ -63,29 +60,41 @@ interface RoutedUrl {
 /** Serves one method of one path. It resolves with undefined if it has begun the response itself. */
 type Serve = (exchange: Exchange, url: RoutedUrl) => Promise<ApiAnswer | undefined>
 
-/** The interval at which an open request checks whether its cookie has expired or its secret has been rotated. */
+/** The interval at which an open request checks whether its token or cookie has expired, or the secret has been rotated. */
 const reviewMs = 1000
 
 export class HttpApi {
   readonly #options: ApiOptions
   readonly #limits: HttpLimits
   readonly #console: ConsoleFiles
+  readonly #sessions: SessionRoutes
   readonly #router = new Router<Serve>()
     .add('GET', '/', (exchange, { path }) => this.#file(exchange, path))
     .add('GET', '/assets/*', (exchange, { path }) => this.#file(exchange, path))
     .add('GET', `${httpApiPrefix}/openapi.json`, (exchange) => this.#describe(exchange))
-    .add('GET', '/api/session', (exchange) => this.#session(exchange))
-    .add('POST', '/api/login', (exchange) => this.#logIn(exchange))
-    .add('POST', '/api/logout', (exchange) => this.#logOut(exchange))
+    .add('GET', '/api/session', (exchange) => this.#sessions.describe(exchange))
+    .add('POST', '/api/login', (exchange) => this.#sessions.logIn(exchange))
+    .add('POST', '/api/logout', (exchange) => this.#sessions.logOut(exchange))
+    // A cookie belongs to the folder of the path that has set it, so these paths lie directly below /api too.
+    .add('POST', '/api/sign-in', (exchange) => this.#sessions.beginSignIn(exchange))
+    .add('POST', '/api/sign-in-finish', (exchange) => this.#sessions.finishSignIn(exchange))
+    .add('POST', '/api/sign-in-renew', (exchange) => this.#sessions.renewSignIn(exchange))
   /** For each running long poll, a function that ends it if its login has ended. */
   readonly #reviews = new Set<() => void>()
   #isWatchingTable = false
+  #gate: QuotaGate | undefined
   #document: Uint8Array | undefined
 
   constructor(options: ApiOptions, limits: HttpLimits) {
     this.#options = options
     this.#limits = limits
     this.#console = new ConsoleFiles(options.consoleFolder)
+    this.#sessions = new SessionRoutes({
+      node: () => this.#node(),
+      knownSites: () => this.#knownSites(),
+      signIn: options.signIn,
+      bodyBytesMax: limits.loginBytesMax,
+    })
     for (const endpoint of endpoints) {
       const serve: Serve = (exchange, url) => this.#operate(endpoint, exchange, url)
       this.#router.add(endpoint.method, httpApiPrefix + endpoint.path, serve)
@@ -177,39 +186,6 @@ export class HttpApi {
     return { status: 200, body: this.#document }
   }
 
-  async #session(exchange: Exchange): Promise<ApiAnswer> {
-    const { request, whenClosed } = exchange
-    const node = this.#node()
-    const { authentication } = await identify(node, request, Date.now(), whenClosed)
-    if (authentication !== undefined) exchange.logIn(authentication.login)
-    return { status: 200, body: sessionOf(node, authentication) }
-  }
-
-  async #logIn(exchange: Exchange): Promise<ApiAnswer> {
-    const { request, whenClosed } = exchange
-    const node = this.#node()
-    const authentication = await logIn(node, await this.#loginBody(exchange), request, whenClosed)
-    exchange.logIn(authentication?.login)
-    const headers = {
-      'set-cookie': setCookie(node, authentication?.login, Date.now(), request.isHttps),
-    }
-    return { status: 200, headers, body: sessionOf(node, authentication) }
-  }
-
-  async #loginBody(exchange: Exchange): Promise<RequestFields> {
-    const bytes = await exchange.readBody(this.#limits.loginBytesMax)
-    return exchange.compute(this.#node().shares, parseBody(bytes))
-  }
-
-  async #logOut(exchange: Exchange): Promise<ApiAnswer> {
-    const node = this.#node()
-    await this.#loginBody(exchange)
-    const headers = {
-      'set-cookie': setCookie(node, undefined, Date.now(), exchange.request.isHttps),
-    }
-    return { status: 200, headers, body: sessionOf(node, undefined) }
-  }
-
   async #operate(
     endpoint: Endpoint,
     exchange: Exchange,
@@ -221,18 +197,27 @@ export class HttpApi {
     const identity = await identify(node, request, Date.now(), exchange.whenClosed)
     requireLogin(node, identity, request.peer, endpoint.verb)
     exchange.logIn(identity.authentication?.login)
-    const invocation = await this.#invocationOf(endpoint, exchange, url)
+    this.#gate ??= new QuotaGate(node.quotas, node.guard.current, this.#limits.quotaWaitersMax)
+    const quota = new RequestQuota(this.#gate, exchange, endpoint, this.#limits.quotaWaitMs)
+    const decoded = await this.#invocationOf(endpoint, exchange, url, identity, quota)
     // `receive` waits even if it is not asked to.
-    const waits = stream === true || endpoint.verb === 'receive' || waitMsOf(invocation) > 0
+    const waits = stream === true || endpoint.verb === 'receive' || waitMsOf(decoded) > 0
+    const invocation = await quota.beforeReading(decoded)
     exchange.admit(waits ? 'waiting' : 'requests')
     const call = (each: RoutedRequest): Promise<unknown> =>
       waits
         ? this.#whileLoggedIn(node, identity, () => exchange.call(node, each))
         : exchange.call(node, each)
     if (stream) {
-      const errorOf = (thrown: unknown): QuorateError => this.#errorOf(thrown, exchange)
-      const { heartbeatMs } = this.#limits
-      await openStream(exchange, invocation, { heartbeatMs, call, errorOf })
+      await openStream(exchange, invocation, {
+        heartbeatMs: this.#limits.heartbeatMs,
+        call: async (each) => {
+          await this.#whileLoggedIn(node, identity, () => quota.beforeEvent())
+          return call(each)
+        },
+        count: (bytes) => quota.countReply(bytes),
+        errorOf: (thrown) => this.#errorOf(thrown, exchange),
+      })
       return undefined
     }
     if (endpoint.runsEach) {
@@ -248,35 +233,39 @@ export class HttpApi {
     // The console repeats a request less often the longer it keeps the node busy. Waiting for other nodes does not count.
     const busyMs = performance.eventLoopUtilization(before).active
     const headers = { 'server-timing': `busy;dur=${busyMs.toFixed(1)}` }
-    return (
-      endpoint.encode?.(reply as never) ?? {
-        status: endpoint.status ?? 200,
-        body: reply as object,
-        ...(method === 'GET' && { headers }),
-      }
-    )
+    const answer = endpoint.encode?.(reply as never) ?? {
+      status: endpoint.status ?? 200,
+      body: reply as object,
+      ...(method === 'GET' && { headers }),
+    }
+    const body = bytesOfBody(answer.body)
+    quota.countReply(body.byteLength)
+    return { ...answer, body }
   }
 
-  /** Reads and decodes a request, unless its path already shows that the caller lacks a right. */
+  /** Reads and decodes a request, unless its path already shows that the caller lacks a right, or its quota refuses it. */
   async #invocationOf(
     endpoint: Endpoint,
     exchange: Exchange,
     url: RoutedUrl,
+    identity: HttpIdentity,
+    quota: RequestQuota,
   ): Promise<RoutedRequest> {
     const { precheck, shares } = this.#node()
     const path = pathFieldsOf(endpoint, url.parameters)
     const target = targetOf(endpoint, path)
+    const { bodyBytesMax } = this.#limits
+    const hasBody = endpoint.method !== 'GET'
+    const advice = endpoint.id === 'sendRecord' ? largeRecordAdvice : undefined
     try {
       precheck({ ...target, caller: exchange.caller })
+      await quota.beforeBody(identity, hasBody ? exchange.checkBody(bodyBytesMax, advice) : 0)
     } catch (refusal) {
-      await exchange.discardBody(this.#limits.bodyBytesMax)
+      await exchange.discardBody(bodyBytesMax)
       throw refusal
     }
-    const advice = endpoint.id === 'sendRecord' ? largeRecordAdvice : undefined
-    const bytes =
-      endpoint.method === 'GET'
-        ? undefined
-        : await exchange.readBody(this.#limits.bodyBytesMax, advice)
+    const bytes = hasBody ? await exchange.readBody(bodyBytesMax, advice) : undefined
+    quota.countBody(bytes?.byteLength ?? 0)
     const idempotencyKey = exchange.incoming.headers['idempotency-key']?.toString()
     function* decode(): Steps<unknown> {
       const body = bytes === undefined ? {} : yield* parseBody(bytes, endpoint.verbatim)
@@ -298,13 +287,23 @@ export class HttpApi {
       const lapse = lapseOf(node, identity, Date.now())
       if (lapse !== undefined) reject(lapse)
     }
-    const timer = identity.cookie === undefined ? undefined : setInterval(review, reviewMs)
+    let timer: NodeJS.Timeout | undefined
+    const reviewLater = (): void => {
+      const remainingMs = node.logins.remainingMs(identity.authentication ?? {})
+      const delayMs = remainingMs > 0 ? Math.min(remainingMs, reviewMs) : reviewMs
+      if (identity.cookie === undefined && remainingMs === Number.POSITIVE_INFINITY) return
+      timer = setTimeout(() => {
+        review()
+        reviewLater()
+      }, delayMs)
+    }
+    reviewLater()
     this.#reviews.add(review)
     call().then(resolve, reject)
     try {
       return await promise
     } finally {
-      clearInterval(timer)
+      clearTimeout(timer)
       this.#reviews.delete(review)
     }
   }
@@ -324,7 +323,7 @@ function urlOf(host: string | undefined, target: string): URL {
   return new URL(origin + target)
 }
 
-function send(exchange: Exchange, { status, headers, body }: ApiAnswer): void {
+function send(exchange: Exchange, { status, headers, cookies, body }: ApiAnswer): void {
   if (exchange.caller.closed) return
   const bytes = bytesOfBody(body)
   exchange.expectReader()
@@ -333,6 +332,7 @@ function send(exchange: Exchange, { status, headers, body }: ApiAnswer): void {
       ...apiHeaders,
       'content-type': 'application/json',
       ...headers,
+      ...(cookies && { 'set-cookie': [...cookies] }),
       'content-length': bytes.byteLength,
     })
     .end(bytes)

@@ -69,6 +69,8 @@ export interface EventStreamOptions {
   readonly heartbeatMs: number
   /** Runs one operation. It rejects as soon as the stream's login ends. */
   call(invocation: RoutedRequest): Promise<unknown>
+  /** Counts the bytes that were sent for the reply to the latest call. */
+  count(bytes: number): void
   /** Turns anything that was thrown into the error to report. */
   errorOf(thrown: unknown): QuorateError
 }
@@ -157,7 +159,9 @@ class EventStream {
     const body = { ...(this.#next.body as RequestFields), ...feed.wait, ...(id && feed.resume(id)) }
     this.#next = { ...this.#next, body }
     const idLine = id === undefined ? '' : `id: ${id}\n`
-    if (feed.hasNews(reply)) await this.#write(`${idLine}data: ${JSON.stringify(reply)}\n\n`)
+    const data = feed.hasNews(reply) ? JSON.stringify(reply) : ''
+    this.#options.count(Buffer.byteLength(data))
+    if (data !== '') await this.#write(`${idLine}data: ${data}\n\n`)
     // An id without data is no event, but a client that reconnects before the first event resumes from it.
     else if (isFirst && id !== undefined) await this.#write(`${idLine}\n`)
   }

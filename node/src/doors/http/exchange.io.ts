@@ -15,6 +15,7 @@ import { checkMediaType, tooLarge } from './json-body.ts'
 import type { HttpLimits } from './limits.ts'
 import type { HttpRequest } from './login.ts'
 import type { PacedSocket } from './paced-socket.io.ts'
+import { closedError } from './statuses.ts'
 
 /** What all requests of one door use together. */
 export interface HttpLoad {
@@ -40,6 +41,8 @@ export class Exchange {
   /** Lets the connection read again. Further requests are not read until this one is answered. */
   #release: () => void
   #isIdentified = false
+  /** True once the request has been admitted as a long poll or an event stream. */
+  #isWaiting = false
 
   constructor(
     incoming: IncomingMessage,
@@ -89,11 +92,17 @@ export class Exchange {
         `this node has reached its limit of ${load[kind].limit} open ${what}`,
       )
     }
+    this.#isWaiting = kind === 'waiting'
     const markIdle = load.markBusy(this.#socket)
     this.whenClosed(() => {
       load[kind].release(login, 1)
       markIdle()
     })
+  }
+
+  /** Closes the connection of a long poll or an event stream. Other requests end soon by themselves. */
+  readonly evict = (): void => {
+    if (this.#isWaiting && !this.caller.closed) this.#socket.destroy()
   }
 
   /** Closes the connection unless the returned function is called, or the response ends, in time. */
@@ -124,12 +133,21 @@ export class Exchange {
     if (!this.caller.closed) this.#release = this.#socket.hold()
   }
 
-  /** `advice` is added to the error for a body of more than `bytesMax`. */
-  async readBody(bytesMax: number, advice?: string): Promise<Uint8Array> {
+  /**
+   * Throws unless the headers announce an acceptable body. Returns its size, or undefined if that is not announced.
+   * `advice` is added to the error for a body of more than `bytesMax`.
+   */
+  checkBody(bytesMax: number, advice?: string): number | undefined {
     const { headers } = this.incoming
     checkMediaType(headers['content-type'], headers['content-encoding'])
-    if (Number(headers['content-length']) > bytesMax) throw tooLarge(bytesMax, advice)
-    if (this.caller.closed) throw closed()
+    const announced = headers['content-length']
+    if (Number(announced) > bytesMax) throw tooLarge(bytesMax, advice)
+    return announced === undefined ? undefined : Number(announced)
+  }
+
+  async readBody(bytesMax: number, advice?: string): Promise<Uint8Array> {
+    this.checkBody(bytesMax, advice)
+    if (this.caller.closed) throw closedError()
     this.#release()
     try {
       return await this.#readBytes(bytesMax, advice)
@@ -180,7 +198,7 @@ export class Exchange {
       }
       this.whenClosed(() => {
         load.bodyBytes.release(login, byteLength)
-        refuse(closed())
+        refuse(closedError())
       })
       incoming.on('data', take).once('end', finish)
     })
@@ -192,7 +210,7 @@ export class Exchange {
     const { promise, resolve, reject } = Promise.withResolvers<Result>()
     function* whileOpen(): Steps {
       for (;;) {
-        if (caller.closed) throw closed()
+        if (caller.closed) throw closedError()
         const step = steps.next()
         if (step.done) return resolve(step.value)
         yield
@@ -204,11 +222,11 @@ export class Exchange {
 
   /** Runs one operation as this request's caller, and resolves with its reply. */
   call({ dispatch, shares }: ApiNode, invocation: RoutedRequest): Promise<unknown> {
-    if (this.caller.closed) return Promise.reject(closed())
+    if (this.caller.closed) return Promise.reject(closedError())
     const { promise, resolve, reject } = Promise.withResolvers<unknown>()
     const timeoutMs = waitMsOf(invocation) + this.#load.limits.answerMs
     const timer = setTimeout(() => reject(new QuorateError('QUORATE_TIMEOUT')), timeoutMs)
-    const unwatch = this.whenClosed(() => reject(closed()))
+    const unwatch = this.whenClosed(() => reject(closedError()))
     // A request counts against the limits only until it has ended, so one that still waits then is not carried out.
     let waiting: ApiCall<Verb> | undefined = {
       ...invocation,
@@ -236,8 +254,4 @@ export class Exchange {
 
 export function waitMsOf({ body }: RoutedRequest): number {
   return (body as { readonly waitMs?: number } | undefined)?.waitMs ?? 0
-}
-
-function closed(): QuorateError {
-  return new QuorateError('QUORATE_CLOSED', 'the connection has closed')
 }

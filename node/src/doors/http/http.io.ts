@@ -5,9 +5,10 @@
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http'
 import { type BlockList, isIP, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { type SecureContext, TLSSocket } from 'node:tls'
+import { TLSSocket } from 'node:tls'
 import type { QuorateError } from '@quorate/protocol'
 import { Handshakes } from '../../access/handshakes.ts'
+import { acceptTls } from '../../mesh/accept-tls.io.ts'
 import { type Certificate, listenError, tlsHandshakeByte } from '../../mesh/network.ts'
 import { invariant, required } from '../../observe/invariants.ts'
 import type { EventLog } from '../../observe/log.ts'
@@ -20,8 +21,9 @@ import { rationedLog } from '../common/rationed-log.ts'
 import { handshakeProblem } from '../common/tls-upgrade.ts'
 import type { ApiOptions, HttpApi } from './api.io.ts'
 import { Exchange, type HttpLoad } from './exchange.io.ts'
-import { type HttpLimits, httpLimits } from './limits.ts'
+import { type HttpLimits, httpLimits, limitsWithIssuer } from './limits.ts'
 import { type HttpAccess, type HttpRequest, serveHttp } from './login.ts'
+import { isFromOtherSite } from './origins.ts'
 import { PacedSocket } from './paced-socket.io.ts'
 import { type HttpAnswer, type HttpSources, textAnswer } from './routes.ts'
 
@@ -42,6 +44,8 @@ export interface HttpDoorOptions extends ApiOptions {
   /** Returns the node's logins and rights, or undefined while it starts. */
   access?(): HttpAccess | undefined
   certificate?(): Certificate | undefined
+  /** True if the node has `--oidc-issuer`, whose tokens need more room than other logins. */
+  readonly hasIssuer?: boolean
   /** The reverse proxies whose `X-Forwarded` headers are believed, and from which credentials may come without TLS. */
   readonly proxies?: BlockList | undefined
   /** The time within which a request must arrive, counted from the start of its connection. The default is 10,000. */
@@ -67,7 +71,7 @@ export function openHttpDoor(
   done: (error: QuorateError | undefined, door?: HttpDoor) => void,
 ): void {
   const { address, log, requestTimeoutMs = 10_000 } = options
-  const limits = { ...httpLimits, ...options.limits }
+  const limits = { ...httpLimits, ...(options.hasIssuer && limitsWithIssuer), ...options.limits }
   const server = createServer({
     maxHeaderSize: limits.headerBytesMax,
     requestTimeout: requestTimeoutMs,
@@ -203,11 +207,11 @@ function detectTls(
   const failed = (error: Error): void =>
     log.warn('door.protocol-error', { from, kind: 'tls', text: handshakeProblem(error) })
   const upgrade = (mayStart: boolean): void => {
-    const secureContext = options.certificate?.()?.context as SecureContext | undefined
-    if (!mayStart || secureContext === undefined || socket.destroyed) socket.destroy()
+    const certificate = options.certificate?.()
+    if (!mayStart || certificate === undefined || socket.destroyed) socket.destroy()
     else {
       deadline = setTimeout(() => socket.destroy(), handshakeMs)
-      const secure = new TLSSocket(socket, { isServer: true, secureContext })
+      const secure = acceptTls(socket, certificate)
       const untrack = handshakes.track(address, () => secure.destroy())
       secure.once('secure', untrack).once('close', untrack)
       // After the handshake, Node reports a forged record only with this event, and keeps the socket.
@@ -269,10 +273,11 @@ function isProxyIn(proxies: BlockList | undefined, host: string): boolean {
 
 function requestOf(request: IncomingMessage, proxies: BlockList | undefined): HttpRequest {
   const { method = '', url = '', headers } = request
-  const { socket } = paced(request.socket)
+  const { socket, certificate: presented } = paced(request.socket)
   const isProxy = (host: string): boolean => isProxyIn(proxies, host)
   let host = socket.remoteAddress ?? 'unknown'
   const isProtected = socket instanceof TLSSocket || isProxy(host)
+  const certificate = isProxy(host) || isFromOtherSite(headers) ? undefined : presented
   // The first item is from the proxy that the client has connected to.
   const scheme = isProxy(host) ? headers['x-forwarded-proto']?.toString() : undefined
   const isHttps = scheme === undefined ? socket instanceof TLSSocket : /^https\b/i.test(scheme)
@@ -286,7 +291,7 @@ function requestOf(request: IncomingMessage, proxies: BlockList | undefined): Ht
   }
   const peer = formatAddress(host, socket.remotePort ?? 0)
   const { authorization, cookie } = headers
-  return { method, target: url, peer, isProtected, isHttps, authorization, cookie }
+  return { method, target: url, peer, isProtected, isHttps, authorization, cookie, certificate }
 }
 
 function safely(compute: () => HttpAnswer, target: string, log: EventLog): HttpAnswer {

@@ -1,12 +1,20 @@
-// Finds out who has sent a request to the HTTP API, from its `Authorization` header or its login cookie. It does no IO.
+// Finds out who has sent a request to the HTTP API, from its `Authorization` header, its login cookie or its client
+// certificate, in this order. It does no IO.
 
 import { QuorateError } from '@quorate/protocol'
 import { type HttpSession, matches, s } from '@quorate/protocol/private'
-import type { Authentication, Credentials, LoginResult } from '../../access/logins.ts'
+import type { Authentication, LoginResult } from '../../access/logins.ts'
 import type { Precheck } from '../../api/precheck.ts'
 import type { Dispatch } from '../../api/request.ts'
-import { type CookieSigner, cookieIn, loginOfCookie } from './cookie.ts'
-import { credentialsOf, type HttpAccess, type HttpRequest } from './login.ts'
+import { type CookieSigner, cookieIn, cookieName, loginOfCookie } from './cookie.ts'
+import {
+  adviceFor,
+  attemptOf,
+  expiredToken,
+  type HttpAccess,
+  type HttpRequest,
+  type LoginAttempt,
+} from './login.ts'
 import { invalid } from './parameters.ts'
 import { HttpError } from './statuses.ts'
 
@@ -28,6 +36,8 @@ export interface HttpIdentity {
   readonly problem?: string
   /** The value of the cookie, if the login came from it. */
   readonly cookie?: string
+  /** Set if the login came from the client certificate. */
+  readonly isByCertificate?: true
 }
 
 /** Registers a listener for the end of a request, at which a running password check is cancelled. */
@@ -35,7 +45,6 @@ type WhenClosed = (listener: () => void) => void
 
 const howToLogIn =
   'this cluster needs a login; send a user and password with Basic authentication, or a token as a Bearer token'
-const wrongLogin = 'check the user and the password or token'
 const endedLogin = 'the login has ended; log in again'
 
 /** Throws if the login cannot be checked now, or must not be sent over this connection. */
@@ -47,25 +56,32 @@ export async function identify(
 ): Promise<HttpIdentity> {
   const { guard, clusterId } = node
   if (guard.current.mode === 'unknown') throw unchecked()
-  if (request.authorization !== undefined) {
-    const authentication = await authenticate(
-      node,
-      credentialsOf(request.authorization),
-      request,
-      whenClosed,
-    )
-    return authentication === undefined
-      ? { authentication, problem: wrongLogin }
-      : { authentication }
-  }
-  const cookie = cookieIn(request.cookie, clusterId)
-  if (cookie === undefined) return { authentication: undefined, problem: howToLogIn }
+  const hasHeader = request.authorization !== undefined
+  const cookie = hasHeader ? undefined : cookieIn(request.cookie, cookieName(clusterId))
+  if (cookie !== undefined) return identityOfCookie(node, request, cookie, nowMs)
+  if (!hasHeader && request.certificate === undefined)
+    return { authentication: undefined, problem: howToLogIn }
+  const attempt = attemptOf(request)
+  const authentication = await authenticate(node, attempt, request, whenClosed)
+  if (authentication === undefined)
+    return { authentication, problem: adviceFor(attempt, node.logins) }
+  return hasHeader ? { authentication } : { authentication, isByCertificate: true }
+}
+
+function identityOfCookie(
+  node: ApiNode,
+  request: HttpRequest,
+  cookie: string,
+  nowMs: number,
+): HttpIdentity {
   checkTransport(node, request)
-  const login = loginOfCookie(cookie, node, nowMs)
-  const user = guard.userOf({ login })
+  const { login, endMs } = loginOfCookie(cookie, node, nowMs) ?? {}
+  const user = node.guard.userOf({ login })
   if (login === undefined || user === undefined)
     return { authentication: undefined, problem: endedLogin }
-  return { authentication: { login, user }, cookie }
+  // Only a token of the issuer gives a cookie a subject, and the cookie then ends with that token.
+  const expiry = login.subject !== undefined && endMs !== undefined && { expiresMs: endMs }
+  return { authentication: { login, user, ...expiry }, cookie }
 }
 
 /** Throws the 401 error, and audits the refusal, if the sender needs a login and has none. */
@@ -82,7 +98,7 @@ export function requireLogin(
 
 /**
  * Returns the error that ends a long poll or a stream, or undefined while its login lasts. The login ends with its
- * credential or its cookie, and when its user loses a right.
+ * credential, its token or its cookie, and when its user loses a right.
  */
 export function lapseOf(
   node: ApiNode,
@@ -101,6 +117,8 @@ export function lapseOf(
       authentication === undefined ? howToLogIn : endedLogin,
     )
   }
+  if (node.logins.remainingMs(authentication) <= 0)
+    return new QuorateError('QUORATE_AUTHENTICATION', expiredToken)
   if (node.logins.isStillValid(authentication)) return undefined
   const detail = `user ${authentication.login.user} has lost a right while this request was open; send it again`
   return new QuorateError('QUORATE_PERMISSION', detail)
@@ -121,35 +139,36 @@ export async function logIn(
   if (!matches(loginBody, credentials)) {
     throw invalid('a login has either the strings user and password, or the string token')
   }
-  const authentication = await authenticate(node, credentials, request, whenClosed)
+  const attempt = { credentials, origin: { door: 'http', peer: request.peer } } as const
+  const authentication = await authenticate(node, attempt, request, whenClosed)
   if (authentication !== undefined || node.guard.current.mode === 'open') return authentication
-  throw new QuorateError('QUORATE_AUTHENTICATION', wrongLogin)
+  throw new QuorateError('QUORATE_AUTHENTICATION', adviceFor(attempt, node.logins))
 }
 
-export function sessionOf(node: ApiNode, authentication: Authentication | undefined): HttpSession {
+export function sessionOf(node: ApiNode, identity: HttpIdentity): HttpSession {
+  const { authentication, isByCertificate } = identity
   const locked = node.guard.isLocked
+  const subject = authentication?.login.subject
   const role = authentication?.user.role
   return {
     locked,
     ...(authentication !== undefined && { user: authentication.login.user }),
     ...(role !== undefined && { role }),
+    ...(subject !== undefined && { subject }),
+    ...(isByCertificate && { certificate: true }),
     ...((authentication !== undefined || !locked) && { node: node.nodeId, version: node.version }),
   }
 }
 
 async function authenticate(
   node: ApiNode,
-  credentials: Credentials | undefined,
+  { credentials, origin }: LoginAttempt,
   request: HttpRequest,
   whenClosed: WhenClosed,
 ): Promise<Authentication | undefined> {
   checkTransport(node, request)
   const result = await new Promise<LoginResult>((resolve) => {
-    const cancel = node.logins.authenticate(
-      credentials,
-      { door: 'http', peer: request.peer },
-      resolve,
-    )
+    const cancel = node.logins.authenticate(credentials, origin, resolve)
     whenClosed(() => {
       cancel()
       resolve('unchecked')
@@ -159,7 +178,8 @@ async function authenticate(
   return typeof result === 'string' ? undefined : result
 }
 
-function checkTransport({ guard }: ApiNode, { isProtected }: HttpRequest): void {
+/** Throws if the node must not accept credentials over this connection. */
+export function checkTransport({ guard }: ApiNode, { isProtected }: HttpRequest): void {
   if (!guard.current.isStrict || isProtected) return
   throw new QuorateError(
     'QUORATE_PERMISSION',

@@ -1,5 +1,7 @@
 // The limits of the HTTP door. docs/reference/http-api.md states them.
 
+import { tokenLengthMax } from '../../access/external-identity.ts'
+
 export const httpLimits = {
   /**
    * The connections without an accepted API request. It leaves room for a burst that fills both of the next two limits.
@@ -29,6 +31,16 @@ export const httpLimits = {
   heartbeatMs: 15_000,
   /** How long a client may take to read a response, or one event of a stream. */
   slowReaderMs: 30_000,
+  /** How long a request waits for its user's quota before it is refused. The Python client waits 6 s for a response. */
+  quotaWaitMs: 3000,
+  /** The requests of one user that wait for one limit of its quota. */
+  quotaWaitersMax: 256,
 } as const
 
 export type HttpLimits = { readonly [Name in keyof typeof httpLimits]: number }
+
+/** The limits that are higher on a node with an OpenID Connect issuer. In Basic authentication, a token grows by a third. */
+export const limitsWithIssuer: Partial<HttpLimits> = {
+  headerBytesMax: httpLimits.headerBytesMax + tokenLengthMax * 1.5,
+  loginBytesMax: httpLimits.loginBytesMax + tokenLengthMax,
+}

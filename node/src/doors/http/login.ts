@@ -1,11 +1,13 @@
-// Logs in the sender of an HTTP request, by `Authorization: Basic` or `Bearer`, and answers the request with
-// that user's rights. It does no IO.
+// Logs in the sender of an HTTP request, by `Authorization: Basic` or `Bearer` or by its client certificate, and answers
+// the request with that user's rights. It does no IO.
 
 import type { RoleName } from '@quorate/protocol/private'
+import { isWebToken } from '../../access/external-identity.ts'
 import type { Guard } from '../../access/guard.ts'
-import type { Credentials, Logins } from '../../access/logins.ts'
+import type { Credentials, Logins, Origin } from '../../access/logins.ts'
 import type { Quotas } from '../../access/quotas.ts'
 import type { Login } from '../../api/caller.ts'
+import type { ClientCertificate } from '../../api/client-certificate.ts'
 import type { TimeShares } from '../../scheduling/time-shares.ts'
 import { answerHttp, type HttpAnswer, type HttpSources, textAnswer, type Viewer } from './routes.ts'
 
@@ -28,6 +30,11 @@ export interface HttpRequest {
   readonly isHttps: boolean
   readonly authorization: string | undefined
   readonly cookie: string | undefined
+  /**
+   * The client certificate of the connection. It is absent if the connection comes from a trusted reverse proxy, whose
+   * certificate says nothing about its clients, or if a web page of another site has caused the request.
+   */
+  readonly certificate?: ClientCertificate | undefined
 }
 
 /**
@@ -40,7 +47,7 @@ export function serveHttp(
   access: HttpAccess | undefined,
   done: (answer: () => HttpAnswer, login?: Login) => void,
 ): () => void {
-  const { method, target, peer, isProtected, authorization } = request
+  const { method, target, peer, isProtected, authorization, certificate } = request
   if (access === undefined) {
     done(() => answerHttp(method, target, sources))
     return () => {}
@@ -53,19 +60,67 @@ export function serveHttp(
     )
   // Health checks need no login, so a request without credentials is audited only if its page needs a right.
   if (guard.current.mode === 'unknown') answerAs(undefined, unchecked)
-  else if (authorization === undefined) answerAs(undefined, unauthorized(howToLogIn))
+  else if (authorization === undefined && certificate === undefined)
+    answerAs(undefined, unauthorized(howToLogIn))
   else if (guard.current.isStrict && !isProtected) answerAs(undefined, needsTls)
   else {
-    return logins.authenticate(credentialsOf(authorization), { door: 'http', peer }, (result) => {
+    const attempt = attemptOf(request)
+    return logins.authenticate(attempt.credentials, attempt.origin, (result) => {
       if (typeof result !== 'string') answerAs(result.login, unchecked)
-      else answerAs(undefined, result === 'unchecked' ? unchecked : unauthorized(wrongLogin))
+      else if (result === 'unchecked') answerAs(undefined, unchecked)
+      else
+        answerAs(
+          undefined,
+          unauthorized(`the node refused the login; ${adviceFor(attempt, logins)}`),
+        )
     })
   }
   return () => {}
 }
 
+/** What a client has presented in order to log in. */
+export interface LoginAttempt {
+  readonly credentials: Credentials | undefined
+  readonly origin: Origin
+}
+
+/** The certificate counts only without an `Authorization` header, so a malformed header never logs in another user. */
+export function attemptOf({ authorization, certificate, peer }: HttpRequest): LoginAttempt {
+  return authorization === undefined
+    ? { credentials: undefined, origin: { door: 'http', peer, certificate } }
+    : { credentials: credentialsOf(authorization), origin: { door: 'http', peer } }
+}
+
+export const expiredToken = 'the token has expired; get a new one from its issuer'
+
+/** Says what is wrong with a refused login. It reveals nothing about the users, except to the holder of a valid certificate. */
+export function adviceFor({ credentials, origin }: LoginAttempt, logins: Logins): string {
+  const { certificate } = origin
+  if (certificate !== undefined)
+    return certificate.problem ?? 'no user has a name of this client certificate'
+  const secret =
+    credentials &&
+    ('token' in credentials ? credentials.token : 'user' in credentials && credentials.password)
+  if (!secret || !isWebToken(secret)) return 'check the user and the password or token'
+  if (!logins.acceptsIssuedTokens)
+    return 'this node has no --oidc-issuer, so it accepts no JSON Web Token'
+  return logins.remainingMs({ expiresMs: claimedExpiryMs(secret) }) <= 0
+    ? expiredToken
+    : 'the token is not valid or matches no user; the audit log of the node gives the reason'
+}
+
+/** Returns the expiry time that a JSON Web Token states. The token is not verified, so this serves only for a message. */
+function claimedExpiryMs(token: string): number {
+  try {
+    const { exp } = JSON.parse(Buffer.from(token.split('.')[1] ?? '', 'base64url').toString())
+    return typeof exp === 'number' ? exp * 1000 : Number.POSITIVE_INFINITY
+  } catch {
+    return Number.POSITIVE_INFINITY
+  }
+}
+
 /** Parses an `Authorization` header. Returns undefined if it has neither of the two schemes, or is malformed. */
-export function credentialsOf(authorization: string): Credentials | undefined {
+function credentialsOf(authorization: string): Credentials | undefined {
   const [, scheme = '', value = ''] = /^(\w+) +(\S+)$/.exec(authorization.trim()) ?? []
   if (scheme.toLowerCase() === 'bearer') return { token: value }
   if (scheme.toLowerCase() !== 'basic') return undefined
@@ -93,7 +148,6 @@ function viewerOf(
 
 const howToLogIn =
   'this page needs a login; send a user and password with Basic authentication, or a token as a Bearer token'
-const wrongLogin = 'the node refused the login; check the user and the password or token'
 const needsTls = textAnswer(
   403,
   'this node accepts credentials only over HTTPS, or from a reverse proxy that --http-proxy names\n',

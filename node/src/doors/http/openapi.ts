@@ -11,6 +11,7 @@ import {
 import { cookieName } from './cookie.ts'
 import { type Endpoint, endpoints } from './endpoints.ts'
 import type { FieldSchemas } from './parameters.ts'
+import { beginSignInBody, finishSignInBody } from './sign-in-state.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -36,6 +37,10 @@ const session: JsonSchema = {
     role: { enum: roles },
     node: text,
     version: text,
+    subject: text,
+    certificate: { enum: [true] },
+    signIn: { enum: [true] },
+    renewInMs: { type: 'integer' },
   },
   required: ['locked'],
 }
@@ -46,9 +51,15 @@ const login: JsonSchema = {
     closedObject({ token: text }, ['token']),
   ],
 }
+const signInStart: JsonSchema = {
+  title: 'SignInStart',
+  type: 'object',
+  properties: { url: text },
+  required: ['url'],
+}
 const description =
   'Every method except GET needs `Content-Type: application/json`, even without a body. ' +
-  'A locked cluster needs a login. Unknown query parameters and body fields are refused.'
+  'A locked cluster needs a login, which may also be a TLS client certificate. Unknown query parameters and body fields are refused.'
 
 export function openApiDocument(version: string, clusterId: string): Json {
   const schemas = new Schemas()
@@ -69,13 +80,18 @@ export function openApiDocument(version: string, clusterId: string): Json {
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
     },
     tags: [...tags.map(([name]) => ({ name })), { name: 'Login' }],
-    // The empty requirement stands for a cluster that is not locked.
+    // The empty requirement stands for a cluster that is not locked, and for a client certificate. Generators of clients
+    // reject the scheme `mutualTLS`.
     security: [{ token: [] }, { password: [] }, { cookie: [] }, {}],
     paths: { ...paths, ...loginPaths(schemas) },
     components: {
       schemas: schemas.named(),
       securitySchemes: {
-        token: { type: 'http', scheme: 'bearer' },
+        token: {
+          type: 'http',
+          scheme: 'bearer',
+          description: "A user's token, or a token of the node's OpenID Connect issuer.",
+        },
         password: { type: 'http', scheme: 'basic' },
         cookie: { type: 'apiKey', in: 'cookie', name: cookieName(clusterId) },
       },
@@ -148,7 +164,9 @@ function failures(content: Json, isChange: boolean): Json {
   const failure = (about: string): Json => ({ description: about, headers, content })
   const unread = (about: string): Json => ({ description: about, content: { 'text/plain': {} } })
   return {
+    401: failure('The login is missing, wrong or expired.'),
     408: unread('The request did not arrive in time.'),
+    429: failure('The user is over its quota, or the topic has reached a limit.'),
     431: unread('The URL and the headers are too large.'),
     '4XX': failure('The request was refused, and `error.code` says why.'),
     ...(isChange && { 504: failure('The outcome is unknown: the request may have taken effect.') }),
@@ -157,13 +175,21 @@ function failures(content: Json, isChange: boolean): Json {
 }
 
 function loginPaths(schemas: Schemas): Json {
-  const operation = (operationId: string, summary: string, body?: JsonSchema): Json => ({
+  const operation = (
+    operationId: string,
+    summary: string,
+    body?: JsonSchema,
+    reply = session,
+  ): Json => ({
     operationId,
     summary,
     tags: ['Login'],
     ...(body && { requestBody: { required: true, content: schemas.json(body) } }),
     responses: {
-      200: { description: 'Who is logged in.', content: schemas.json(session) },
+      200: {
+        description: reply === session ? 'Who is logged in.' : 'The request has succeeded.',
+        content: schemas.json(reply),
+      },
       ...failures(schemas.json(errorReply), false),
     },
   })
@@ -177,6 +203,24 @@ function loginPaths(schemas: Schemas): Json {
     },
     '/api/login': { post: operation('logIn', 'Checks a login, and sets the login cookie.', login) },
     '/api/logout': { post: operation('logOut', 'Clears the login cookie.', empty) },
+    '/api/sign-in': {
+      post: operation(
+        'beginSignIn',
+        'Returns the URL at which a person signs in with the OpenID Connect issuer.',
+        beginSignInBody,
+        signInStart,
+      ),
+    },
+    '/api/sign-in-finish': {
+      post: operation(
+        'finishSignIn',
+        'Redeems the code of the issuer, and sets the login cookie.',
+        finishSignInBody,
+      ),
+    },
+    '/api/sign-in-renew': {
+      post: operation('renewSignIn', 'Renews the login cookie with a new ID token.', empty),
+    },
   }
 }
 

@@ -36,17 +36,14 @@ export function originProblem(
   isHttps: boolean,
   known: KnownSites = {},
 ): string | undefined {
-  const [host, origin, site, destination] = [
-    'host',
-    'origin',
-    'sec-fetch-site',
-    'sec-fetch-dest',
-  ].map((name) => headers[name]?.toString())
+  const [host, origin, destination] = ['host', 'origin', 'sec-fetch-dest'].map((name) =>
+    headers[name]?.toString(),
+  )
   const problem = hostProblem(host, known)
   if (problem !== undefined) return problem
   if (origin === undefined) {
     // A browser sends no Origin when a page loads an image or a script. Following a link shows the page nothing.
-    const isEmbedded = (site === 'cross-site' || site === 'same-site') && destination !== 'document'
+    const isEmbedded = isFromOtherSite(headers) && destination !== 'document'
     return isEmbedded ? 'a web page of another origin may not use this API' : undefined
   }
   const isOwn =
@@ -54,6 +51,15 @@ export function originProblem(
     known.urls?.some((url) => new URL(url).origin === origin)
   if (isOwn) return undefined
   return `a web page of ${origin.slice(0, 255)} may not use this API; if that is the console's address, start the node with --http-url and that address`
+}
+
+/**
+ * Returns true if a browser says that a page of another origin has caused the request. It says so on every HTTPS request,
+ * to which it also attaches a client certificate without asking.
+ */
+export function isFromOtherSite(headers: Readonly<Record<string, HeaderValue>>): boolean {
+  const site = headers['sec-fetch-site']
+  return site === 'cross-site' || site === 'same-site'
 }
 
 /** Returns undefined unless `host` is a well-formed `Host` header. */

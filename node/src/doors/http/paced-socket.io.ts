@@ -5,6 +5,9 @@
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
+import { TLSSocket } from 'node:tls'
+import type { ClientCertificate } from '../../api/client-certificate.ts'
+import { clientCertificateOf } from '../../mesh/accept-tls.io.ts'
 import { sourceOf } from '../../scheduling/fair-queue.ts'
 import type { ReadTurns } from '../../scheduling/read-turns.io.ts'
 
@@ -19,6 +22,8 @@ export class PacedSocket extends Duplex {
   readonly socket: Socket
   /** The number of the connection within its door. */
   readonly connection: number
+  /** The certificate that the client has presented in the TLS handshake, if any. */
+  readonly certificate: ClientCertificate | undefined
   /** The responses of the API on this connection that have not ended. */
   readonly responses = new Set<ServerResponse>()
   readonly #turns: ReadTurns
@@ -40,6 +45,7 @@ export class PacedSocket extends Duplex {
     this.setMaxListeners(0)
     this.socket = socket
     this.connection = connection
+    this.certificate = socket instanceof TLSSocket ? clientCertificateOf(socket) : undefined
     this.#turns = turns
     this.#source = sourceOf(socket.remoteAddress ?? '')
     socket

@@ -22,6 +22,7 @@ export const statusOfCode: Readonly<Record<ErrorCode, number>> = {
   QUORATE_CLOSED: 503,
   QUORATE_DEGRADED: 503,
   QUORATE_BACKLOG_FULL: 429,
+  QUORATE_DISK_QUOTA_EXCEEDED: 429,
   QUORATE_RECORD_TOO_LARGE: 413,
   QUORATE_BATCH_TOO_LARGE: 413,
   QUORATE_CORRUPT_BATCH: 500,
@@ -104,10 +105,17 @@ export class HttpError extends QuorateError {
   }
 }
 
+/** Returns the error that ends the work for a request whose client has left. */
+export function closedError(): QuorateError {
+  return new QuorateError('QUORATE_CLOSED', 'the connection has closed')
+}
+
 /** A response of the API, before it is encoded. A body that is not bytes is sent as JSON. */
 export interface ApiAnswer {
   readonly status: number
   readonly headers?: ResponseHeaders
+  /** The values of the `Set-Cookie` headers. */
+  readonly cookies?: readonly string[]
   readonly body: object | Uint8Array
 }
 
