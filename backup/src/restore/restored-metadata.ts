@@ -66,6 +66,7 @@ export function restoredMetadata(
       index: access.index,
       locked: plan.locked === true,
       users: [...access.users.values()],
+      ...(access.defaultQuota && { defaultQuota: access.defaultQuota }),
     },
   })
   for (const topic of old.state.fields().topics) placeAfresh(state, topic)

@@ -1,11 +1,15 @@
 // `quorate acl explain` says whether a user has a right. It prints the grant that allows the request, or the
 // command that would. The node answers with the same decision that it applies to requests.
 
+import type { Client } from '@quorate/client'
+import { managingRights } from '@quorate/node/access/acl-grants'
+import { allowedBy } from '@quorate/node/access/rights'
 import { isLetterTopic } from '@quorate/protocol'
 import {
   callOperation,
   type ExplainRequest,
   type Explanation,
+  type Grant,
   grantRights,
   roles,
   shellWord,
@@ -17,7 +21,7 @@ import { printResult } from '../common/output.ts'
 import { printable } from '../common/text.ts'
 import { type ClientOptions, withClient } from './connection.ts'
 import { deadLetterNote, rightsText, userCommand } from './grants.ts'
-import { checkUser } from './requests.ts'
+import { checkUser, describeUser } from './requests.ts'
 
 type Question = Omit<ExplainRequest, 'user'>
 
@@ -38,11 +42,11 @@ export function define(acl: CliCommand): void {
     .argument('<user>', 'the name of the user')
     .argument(
       '<right>',
-      'produce, consume, manage, describe, transactional-id, publish, subscribe or backup, or a role such as monitor',
+      'produce, consume, manage, describe, transactional-id, publish, subscribe, backup or acl, or a role such as monitor',
     )
     .argument(
       '[resource...]',
-      'the topic, transactional id or subject, or the word group and the name of a group',
+      'the topic, transactional id, subject or ACL, or the word group and the name of a group',
     )
     .clientOptions()
     .description(
@@ -60,9 +64,10 @@ async function runExplain(
 ): Promise<void> {
   checkUser(user)
   const body = { user, ...questionOf(right, resource) }
-  const found = await withClient(options, ({ admin }) =>
-    callOperation(admin, { verb: 'explain', body }),
-  )
+  const { found, parts } = await withClient(options, async (client) => {
+    const answer = await callOperation(client.admin, { verb: 'explain', body })
+    return { found: answer, parts: answer.allowed ? [] : await partsOfManage(client, body) }
+  })
   const command = found.allowed ? undefined : remedy(user, found, options)
   const text = found.allowed
     ? `allowed by ${rightsText(found) || 'the login'}`
@@ -71,12 +76,30 @@ async function runExplain(
   const note = deadLetterNote(body.on ?? '', user)
   process.stderr.write(note === undefined ? topicNote(right, resource) : `note: ${note}\n`)
   if (found.allowed) return
+  if (parts.length > 0) {
+    const flags = rightsText({ grants: parts })
+    process.stderr.write(
+      `note: Kafka clients of ${user} have a part of this right, through ${flags}\n`,
+    )
+  }
   if (!found.enforced) {
     process.stderr.write(
       'note: the cluster is not locked, so the request is only audited for now\n',
     )
   }
   process.exitCode = 1
+}
+
+/** If the question is about `manage`, it returns the grants that give a part of that right. */
+async function partsOfManage(
+  client: Client,
+  { user, right, on }: ExplainRequest,
+): Promise<Grant[]> {
+  if (right !== 'manage' || on === undefined) return []
+  const { grants } = await describeUser(client, user)
+  return grants.filter((grant) =>
+    managingRights.some((part) => allowedBy({ grants: [grant] }, { right: part, on })),
+  )
 }
 
 /** Returns a note if the question named no kind of resource, and its right exists for both topics and groups. */

@@ -47,6 +47,7 @@ const flags: Readonly<Record<NamedRight, readonly [value: string, description: s
   'transactional-id': ['id', "use a Kafka transactional.id; also takes a prefix such as 'app-*'"],
   publish: ['subject', 'publish on a core NATS subject, or on all that match a pattern'],
   subscribe: ['subject', 'subscribe to a core NATS subject, or within a pattern'],
+  acl: ['acl', "a Kafka ACL that no other flag equals, such as 'DESCRIBE topic orders'"],
 }
 
 export function rightsOptions(command: CliCommand): CliCommand {

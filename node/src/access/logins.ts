@@ -21,11 +21,12 @@ import {
 import type { Guard } from './guard.ts'
 import { Handshakes } from './handshakes.ts'
 import { type ClusterSecrets, verifyOwnerProof } from './owner.ts'
+import { isSameParameters, parametersOf } from './password-parameters.ts'
 import { type PasswordDependencies, type PasswordResult, Passwords } from './passwords.ts'
 import { hasRole } from './rights.ts'
-import { type ScramChallenge, type ScramHash, scramChallenge, verifyScramProof } from './scram.ts'
-import type { AccessTable, User } from './table.ts'
-import { equalSecrets, isNkeySignature, signClaims, tokenVerifier } from './verifiers.ts'
+import { type ScramChallenge, scramChallenge, verifyScramProof } from './scram.ts'
+import type { AccessTable, ScramHash, User } from './table.ts'
+import { equalSecrets, type HashParameters, isNkeySignature, tokenVerifier } from './verifiers.ts'
 
 /** What a client presents in order to log in. The `password` of a user may also be a token of that user. */
 export type Credentials =
@@ -83,7 +84,13 @@ export class Logins {
     this.#nonce = nonce
     this.handshakes = new Handshakes(host)
     const monotonicMs = (): number => host.monotonicMs()
-    this.#passwords = new Passwords({ current: guard.current, monotonicMs, nonce, hashPassword })
+    this.#passwords = new Passwords({
+      current: guard.current,
+      monotonicMs,
+      nonce,
+      hashPassword,
+      parametersOf: (name) => this.#parametersOf(name),
+    })
   }
 
   /** True if the node trusts an OpenID Connect issuer. A door must then have room for `tokenLengthMax` before the login. */
@@ -149,7 +156,7 @@ export class Logins {
   ): () => void {
     let isPending = true
     const conclude = (result: TokenResult): void => {
-      if (isPending) done(this.#concludeToken(result, name, origin))
+      if (isPending) done(this.concludeToken(result, name, origin))
     }
     if (this.#tokenVerifier === undefined) conclude({ refused: 'the node has no --oidc-issuer' })
     else this.#tokenVerifier.verify(token, sourceOf(origin.peer), conclude)
@@ -158,8 +165,8 @@ export class Logins {
     }
   }
 
-  /** Uses the current table, because it may have changed while the token was verified. */
-  #concludeToken(result: TokenResult, name: string | undefined, origin: Origin): LoginResult {
+  /** Finds the user of a token that has been checked, and audits the result. It uses the current table, which may have changed during the check. */
+  concludeToken(result: TokenResult, name: string | undefined, origin: Origin): LoginResult {
     const { table } = this.#guard.current
     if (result === 'unchecked' || table === undefined) return this.#conclude('busy', origin, name)
     if ('refused' in result) return this.#conclude({ reason: result.refused }, origin, name)
@@ -195,7 +202,7 @@ export class Logins {
   /** Answers the first message of a SCRAM login. Returns undefined if it is not valid, which is a failed login. */
   beginScram(hash: ScramHash, clientFirst: string, origin: Origin): ScramChallenge | undefined {
     const challenge = scramChallenge(hash, clientFirst, this.#nonce(), (name) =>
-      this.#scramSalt(name),
+      this.#parametersOf(name, hash),
     )
     if (challenge === undefined && this.#guard.current.mode !== 'open')
       this.#conclude('wrong', origin, undefined, true)
@@ -212,9 +219,9 @@ export class Logins {
     origin: Origin,
   ): { readonly result: LoginResult; readonly serverFinal: string } {
     const { mode, table } = this.#guard.current
-    const { user: name, salt } = challenge
+    const { user: name, hash } = challenge
     // Give no verdict if the user's salt has changed since the challenge, because even the right password would fail.
-    if (table === undefined || salt !== this.#scramSalt(name))
+    if (table === undefined || !isSameParameters(challenge, this.#parametersOf(name, hash)))
       return { result: 'unchecked', serverFinal: '' }
     if (mode === 'open') return { result: 'refused', serverFinal: '' }
     const proven = verifyScramProof(
@@ -229,13 +236,8 @@ export class Logins {
     return { result, serverFinal: proven && typeof result !== 'string' ? proven.serverFinal : '' }
   }
 
-  /**
-   * Returns the salt of a user's password. For any other name, it derives a fake salt that is the same on all nodes, so
-   * that the challenge does not reveal which users exist.
-   */
-  #scramSalt(name: string): string {
-    const invented = signClaims(this.#secrets?.proven() ?? '', ['scram-salt', name])
-    return this.#passwords.saltOf(name, invented.slice(0, 32))
+  #parametersOf(name: string, hash?: ScramHash): HashParameters {
+    return parametersOf(this.#guard.current.table, this.#secrets?.proven() ?? '', name, hash)
   }
 
   /** Verifies the owner's proof of the cluster secret. It needs no table, and a wrong one is refused in every mode. */
@@ -323,7 +325,7 @@ function indexOf(table: AccessTable): LoginIndex {
   const index = new Map<string, Login>()
   for (const { name, credentials } of table.users.values()) {
     for (const { id, verifier } of credentials) {
-      const key = credentialKey(verifier)
+      const key = verifier.kind === 'scram' ? undefined : credentialKey(verifier)
       if (key !== undefined && !index.has(key)) index.set(key, { user: name, credential: id })
     }
   }

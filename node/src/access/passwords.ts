@@ -2,14 +2,20 @@
 // in turn by address, and a verified password is remembered. Every wrong password takes this path, whether or
 // not its user exists, so neither the time nor the throttle reveals which names exist.
 
-import { pbkdf2Sync } from 'node:crypto'
-import type { Verifier } from '@quorate/protocol/private'
 import type { Login } from '../api/caller.ts'
 import { invariant } from '../observe/invariants.ts'
 import { FairQueue } from '../scheduling/fair-queue.ts'
+import { isSameParameters } from './password-parameters.ts'
 import type { Credential, CurrentAccess } from './table.ts'
 import { Throttle } from './throttle.ts'
-import { equalSecrets, isPassword, passwordIterations, signClaims } from './verifiers.ts'
+import {
+  equalSecrets,
+  type HashParameters,
+  saltedPassword,
+  scramVerifier,
+  scramVerifierOf,
+  signClaims,
+} from './verifiers.ts'
 
 /** With `throttled` and `busy`, the password has not been checked. */
 export type PasswordResult = Login | 'wrong' | 'throttled' | 'busy'
@@ -19,9 +25,16 @@ export interface PasswordDependencies {
   monotonicMs(): number
   /** Returns unpredictable text. */
   nonce(): string
+  /** Returns how the password for a name is hashed, whether or not the name has one. */
+  parametersOf(name: string): HashParameters
   /** Computes PBKDF2 off the event loop. Without it, the hash is computed synchronously. */
   readonly hashPassword?:
-    | ((password: string, salt: string, done: (salted: Uint8Array) => void) => void)
+    | ((
+        password: string,
+        salt: string,
+        done: (salted: Uint8Array) => void,
+        parameters: Omit<HashParameters, 'salt'>,
+      ) => void)
     | undefined
 }
 
@@ -37,8 +50,6 @@ interface Check {
 
 const checksMax = 1024
 const waitersPerCheckMax = 1024
-/** The salt for names that have no password. */
-const noSalt = '00'.repeat(16)
 
 export class Passwords {
   readonly #dependencies: PasswordDependencies
@@ -47,7 +58,7 @@ export class Passwords {
   /** The checks that are queued or running. */
   readonly #checks = new Map<string, Check>()
   /** The keyed hash of each verified password. It is forgotten together with its verifier. */
-  readonly #verified = new WeakMap<Verifier, string>()
+  readonly #verified = new WeakMap<Credential['verifier'], string>()
   #key: string | undefined
   #isHashing = false
 
@@ -120,31 +131,44 @@ export class Passwords {
     const found = this.#credentialsOf(name).find(({ verifier }) =>
       equalSecrets(keyedHash, this.#verified.get(verifier) ?? ''),
     )
-    return found && { user: name, credential: found.id }
+    if (found === undefined) return undefined
+    // A password for the other SCRAM mechanism may have been set since, and only that one counts now.
+    const isChecked =
+      scramVerifierOf(found, this.#dependencies.parametersOf(name).hash) !== undefined
+    return isChecked ? { user: name, credential: found.id } : undefined
   }
 
   #hashNext(): void {
     const check = this.#isHashing ? undefined : this.#queue.take()
     if (check === undefined) return
     this.#isHashing = true
-    const salt = this.saltOf(check.name)
-    const { hashPassword = hashSync } = this.#dependencies
-    hashPassword(check.password, salt, (salted) => {
+    const { hashPassword = hashSync, parametersOf } = this.#dependencies
+    const parameters = parametersOf(check.name)
+    const hashed = (salted: Uint8Array): void => {
       invariant(this.#isHashing, 'only a running hash ends')
       this.#isHashing = false
       try {
-        this.#finish(check, this.#resultOf(check, salt, salted))
+        this.#finish(check, this.#resultOf(check, parameters, salted))
       } finally {
         this.#hashNext()
       }
-    })
+    }
+    hashPassword(check.password, parameters.salt, hashed, parameters)
   }
 
-  /** Uses the current table, because the user may have changed while the hash was computed. */
-  #resultOf({ name, keyedHash, refund }: Check, salt: string, salted: Uint8Array): PasswordResult {
-    if (salt !== this.saltOf(name)) return 'busy'
-    const found = this.#credentialsOf(name).find(
-      ({ verifier }) => verifier.kind === 'password' && isPassword(verifier, salted),
+  /**
+   * Uses the current table, because the user may have changed while the hash was computed. During a rotation, the old
+   * and the new password share the salt, so one hash checks both.
+   */
+  #resultOf(
+    { name, keyedHash, refund }: Check,
+    parameters: HashParameters,
+    salted: Uint8Array,
+  ): PasswordResult {
+    if (!isSameParameters(parameters, this.#dependencies.parametersOf(name))) return 'busy'
+    const { hash, storedKey } = scramVerifier(parameters, salted)
+    const found = this.#credentialsOf(name).find((each) =>
+      equalSecrets(storedKey, scramVerifierOf(each, hash)?.storedKey ?? ''),
     )
     if (found === undefined) return 'wrong'
     refund()
@@ -160,22 +184,16 @@ export class Passwords {
     }
   }
 
-  /**
-   * Returns the salt of a user's password, or `withoutPassword` if there is no password. During a rotation, the old and
-   * the new password share the salt, so one hash checks both.
-   */
-  saltOf(name: string, withoutPassword: string = noSalt): string {
-    for (const { verifier } of this.#credentialsOf(name)) {
-      if (verifier.kind === 'password') return verifier.salt
-    }
-    return withoutPassword
-  }
-
   #credentialsOf(name: string): readonly Credential[] {
     return this.#dependencies.current.table?.users.get(name)?.credentials ?? []
   }
 }
 
-function hashSync(password: string, salt: string, done: (salted: Uint8Array) => void): void {
-  done(pbkdf2Sync(password, Buffer.from(salt, 'hex'), passwordIterations, 32, 'sha256'))
+function hashSync(
+  password: string,
+  salt: string,
+  done: (salted: Uint8Array) => void,
+  parameters: Omit<HashParameters, 'salt'>,
+): void {
+  done(saltedPassword(password, { ...parameters, salt }))
 }

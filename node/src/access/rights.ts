@@ -12,6 +12,14 @@ import {
   shellWord,
   validKafkaGroupName,
 } from '@quorate/protocol/private'
+import {
+  aclOperationsOn,
+  grantOfRule,
+  type IncludedGrant,
+  type IncludedRight,
+  includedGrants,
+  parseAclRule,
+} from './acl-grants.ts'
 import type { User } from './table.ts'
 
 /**
@@ -19,25 +27,33 @@ import type { User } from './table.ts'
  * the `on` of a topic or subject may be a pattern.
  */
 export type Permission =
-  | { readonly right: GrantRight | 'describe' | 'describe-group'; readonly on: string }
-  | { readonly right: RoleName }
+  { readonly right: IncludedRight; readonly on: string } | { readonly right: RoleName }
 
 type NamedRight = Extract<Permission, { on: string }>['right']
-type Grants = readonly [smallest: GrantRight, ...GrantRight[]]
+type Grants = readonly [smallest: GrantRight, ...IncludedRight[]]
 
 /** For each right, the grants that include it and the weakest role that has it on every resource. */
 const sources: Readonly<Record<NamedRight, { grants: Grants; role: RoleName }>> = {
-  describe: { grants: ['consume', 'produce', 'manage'], role: 'monitor' },
+  describe: { grants: ['consume', 'produce', 'manage', 'describe'], role: 'monitor' },
   produce: { grants: ['produce'], role: 'admin' },
   consume: { grants: ['consume'], role: 'admin' },
   manage: { grants: ['manage'], role: 'operator' },
-  'describe-group': { grants: ['group', 'manage-group'], role: 'monitor' },
+  create: { grants: ['manage', 'create'], role: 'operator' },
+  grow: { grants: ['manage', 'grow'], role: 'operator' },
+  configure: { grants: ['manage', 'configure'], role: 'operator' },
+  delete: { grants: ['manage', 'delete'], role: 'operator' },
+  'describe-group': { grants: ['group', 'manage-group', 'describe-group'], role: 'monitor' },
   group: { grants: ['group'], role: 'admin' },
   'manage-group': { grants: ['manage-group'], role: 'operator' },
   'transactional-id': { grants: ['transactional-id'], role: 'admin' },
+  'describe-transactional-id': {
+    grants: ['transactional-id', 'describe-transactional-id'],
+    role: 'monitor',
+  },
   publish: { grants: ['publish'], role: 'admin' },
   subscribe: { grants: ['subscribe'], role: 'admin' },
   backup: { grants: ['backup'], role: 'admin' },
+  acl: { grants: ['acl'], role: 'admin' },
 }
 
 /** Returns the role or the grant that gives the user the permission, or undefined if nothing does. */
@@ -48,13 +64,34 @@ export function allowedBy(
   if (!('on' in permission)) return hasRole(user, permission.right) ? user.role : undefined
   const { grants, role } = sources[permission.right]
   if (hasRole(user, role)) return user.role
-  return user.grants.find((grant) => grants.includes(grant.right) && covers(grant, permission.on))
+  if (permission.right === 'acl') return aclAllowedBy(user, { right: 'acl', on: permission.on })
+  const gives = (grant: IncludedGrant) =>
+    grants.includes(grant.right) && covers(grant, permission.on)
+  return user.grants.find((grant) =>
+    grant.right === 'acl' ? includedGrants(grant).some(gives) : gives(grant),
+  )
+}
+
+/** A user has the rights of an ACL if it holds that ACL, or has each of its rights in another way. */
+function aclAllowedBy(
+  user: Pick<User, 'role' | 'grants'>,
+  acl: Grant,
+): RoleName | Grant | undefined {
+  const held = user.grants.find(({ right, on }) => right === acl.right && on === acl.on)
+  const reasons = includedGrants(acl).map((each) => allowedBy(user, each))
+  return held ?? (reasons.includes(undefined) ? undefined : reasons[0])
 }
 
 /** Returns true if the user has the right on at least one resource. */
 export function hasAnywhere(user: Pick<User, 'role' | 'grants'>, right: NamedRight): boolean {
   const { grants, role } = sources[right]
-  return hasRole(user, role) || user.grants.some((grant) => grants.includes(grant.right))
+  const gives = (grant: IncludedGrant) => grants.includes(grant.right)
+  return (
+    hasRole(user, role) ||
+    user.grants.some((grant) =>
+      grant.right === 'acl' ? includedGrants(grant).some(gives) : gives(grant),
+    )
+  )
 }
 
 /** Returns the smallest grant or role that would give a user the permission. */
@@ -70,7 +107,7 @@ export function hasRole({ role }: Pick<User, 'role'>, needed: RoleName): boolean
 }
 
 /** Returns true if everything that `wanted` names or matches lies inside the grant. */
-export function covers({ right, on }: Grant, wanted: string): boolean {
+export function covers({ right, on }: IncludedGrant, wanted: string): boolean {
   if (right === 'publish' || right === 'subscribe') return patternCovers(on, wanted)
   if (isOnFreeName(right))
     return on.endsWith('*') ? wanted.startsWith(on.slice(0, -1)) : on === wanted
@@ -91,6 +128,7 @@ export function isOwnInbox(pattern: string): boolean {
 /** Returns the reason why a grant is not valid, or undefined if it is. */
 export function grantProblem({ right, on }: Grant): string | undefined {
   const refusal = (expected: string) => `--${right} ${JSON.stringify(on)} is not ${expected}`
+  if (right === 'acl') return aclProblem(on)
   if (right === 'backup') {
     return on === backupGrant.on
       ? undefined
@@ -109,12 +147,29 @@ export function grantProblem({ right, on }: Grant): string | undefined {
   return isValid ? undefined : refusal('a topic name, a pattern, or a prefix that ends in *')
 }
 
+function aclProblem(text: string): string | undefined {
+  const given = `--acl ${JSON.stringify(text)}`
+  const rule = parseAclRule(text)
+  if (rule === undefined)
+    return `${given} is not an operation and a resource, such as "DESCRIBE topic orders"`
+  const { operation, resource, on } = rule
+  const operations = aclOperationsOn(resource)
+  if (!operations.includes(operation))
+    return `${given} has an unknown operation; a ${resource} takes ${operations.join(', ')}`
+  const equal = grantOfRule(rule)
+  if (equal.right !== 'acl') return `${given} is an ordinary grant; use ${grantFlag(equal)}`
+  if (resource === 'cluster') return undefined
+  const problem = grantProblem({ right: resource === 'topic' ? 'manage' : resource, on })
+  return problem && `${given} does not end in the name or the prefix of a ${resource}`
+}
+
 /** Describes a permission for an error message or the audit log, such as `produce on topic orders`. */
 export function permissionText(permission: Permission): string {
   if (!('on' in permission)) return `the role ${permission.right}`
   const { right, on } = permission
   if (right === 'publish' || right === 'subscribe') return `${right} on subject ${on}`
   if (right === 'backup') return 'the right to take backups'
+  if (right === 'acl') return `the rights of the ACL ${on}`
   if (right === 'transactional-id') return `the right to use transactional id ${on}`
   if (right === 'group') return `consume on group ${on}`
   return right.endsWith('-group')
@@ -153,12 +208,12 @@ export function grantFlag({ right, on }: Grant): string {
  * Returns true for rights on groups and transactional ids. Their names may contain any character, so they are granted
  * by name or prefix, and not by pattern.
  */
-function isOnFreeName(right: GrantRight): boolean {
-  return right === 'group' || right === 'manage-group' || right === 'transactional-id'
+function isOnFreeName(right: IncludedRight): boolean {
+  return right.endsWith('group') || right.endsWith('transactional-id')
 }
 
 /** `app-*` is a prefix. In `app.*`, the star is a whole token, which makes it a pattern. */
-function isTopicPrefix(on: string): boolean {
+export function isTopicPrefix(on: string): boolean {
   return on.length > 1 && on.endsWith('*') && !on.endsWith('.*')
 }
 

@@ -2,18 +2,13 @@
 // node proves that it knows the verifier. Neither step needs a slow hash on the node.
 
 import { createHash, createHmac } from 'node:crypto'
-import type { Credential } from './table.ts'
-import { equalSecrets, passwordIterations } from './verifiers.ts'
-
-export type ScramHash = 'sha256' | 'sha512'
+import type { Credential, ScramHash } from './table.ts'
+import { equalSecrets, type HashParameters, scramVerifierOf } from './verifiers.ts'
 
 /** What the node remembers between the client's two messages. */
-export interface ScramChallenge {
-  readonly hash: ScramHash
+export interface ScramChallenge extends HashParameters {
   /** The name that the client claims. It need not exist. */
   readonly user: string
-  /** The salt in hexadecimal digits. */
-  readonly salt: string
   /** The client's nonce, followed by that of the node. */
   readonly nonce: string
   /** The GS2 header of the client's first message, and the rest of that message. */
@@ -28,17 +23,17 @@ export function scramChallenge(
   hash: ScramHash,
   clientFirst: string,
   ownNonce: string,
-  saltOf: (user: string) => string,
+  parametersOf: (user: string) => HashParameters,
 ): ScramChallenge | undefined {
   // No user name contains `,` or `=`, so names need no unescaping.
   const match = /^([ny],(?:a=([^,]+))?,)n=([^,]+),r=([^,]+)/.exec(clientFirst)
   const [, header = '', actingAs, user = '', clientNonce = ''] = match ?? []
   if (match === null || (actingAs ?? user) !== user) return undefined
-  const salt = saltOf(user)
+  const { salt, iterations } = parametersOf(user)
   const nonce = clientNonce + ownNonce
-  const serverFirst = `r=${nonce},s=${Buffer.from(salt, 'hex').toString('base64')},i=${passwordIterations}`
+  const serverFirst = `r=${nonce},s=${Buffer.from(salt, 'hex').toString('base64')},i=${iterations}`
   const clientFirstBare = clientFirst.slice(header.length)
-  return { hash, user, salt, nonce, header, clientFirstBare, serverFirst }
+  return { hash, user, salt, iterations, nonce, header, clientFirstBare, serverFirst }
 }
 
 /** Verifies the client's final message. Returns the matching credential and the node's reply, or undefined. */
@@ -61,11 +56,13 @@ export function verifyScramProof(
     return equalSecrets(createHash(hash).update(clientKey).digest('hex'), storedKey)
   }
   // Do the same work for an unknown user, so that the response time does not reveal which users exist.
-  if (!credentials.some(({ verifier }) => verifier.kind === 'password')) proves('')
-  for (const { id, verifier } of credentials) {
-    if (verifier.kind !== 'password' || !proves(verifier[hash].storedKey)) continue
-    const serverFinal = `v=${sign(verifier[hash].serverKey).toString('base64')}`
-    return { id, generated: verifier.generated, serverFinal }
+  if (!credentials.some((each) => scramVerifierOf(each, hash))) proves('')
+  for (const credential of credentials) {
+    const keys = scramVerifierOf(credential, hash)
+    if (keys === undefined || !proves(keys.storedKey)) continue
+    const { id, verifier } = credential
+    const serverFinal = `v=${sign(keys.serverKey).toString('base64')}`
+    return { id, generated: verifier.kind === 'password' && verifier.generated, serverFinal }
   }
   return undefined
 }

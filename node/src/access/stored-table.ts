@@ -2,7 +2,7 @@
 // all use this form.
 
 import {
-  grant,
+  grantRights,
   quota,
   roles,
   type Schema,
@@ -11,14 +11,36 @@ import {
   type ValueOf,
   verifier,
 } from '@quorate/protocol/private'
-import type { AccessTable, User } from './table.ts'
+import type { AccessTable, ScramVerifier, StoredGrant, User } from './table.ts'
+
+const hex = s.matching(/^(?:[0-9a-f]{2})+$/, 'bytes in hexadecimal digits')
+export const scramHashSchema = s.oneOf('sha256', 'sha512')
+
+export const scramVerifierSchema: Schema<ScramVerifier> = s.strict({
+  kind: s.oneOf('scram'),
+  hash: scramHashSchema,
+  salt: hex,
+  iterations: s.count,
+  storedKey: hex,
+  serverKey: hex,
+})
+
+export const storedGrantSchema: Schema<StoredGrant> = s.verbatim(
+  s.strict({
+    right: s.oneOf(...grantRights),
+    on: s.refined(s.text, { minLength: 1, maxLength: 256 }),
+    principal: s.optional(s.text),
+  }),
+)
 
 /** The fields are listed in the order in which the metadata creates them, so that equal tables have equal bytes. */
 const userSchema: Schema<User> = s.strict({
   name: s.matching(userNamePattern, 'a user name'),
   role: s.optional(s.oneOf(...roles)),
-  grants: s.list(s.verbatim(grant)),
-  credentials: s.list(s.strict({ id: s.integer, verifier: s.verbatim(verifier) })),
+  grants: s.list(storedGrantSchema),
+  credentials: s.list(
+    s.strict({ id: s.integer, verifier: s.verbatim(s.anyOf(verifier, scramVerifierSchema)) }),
+  ),
   quota: s.optional(s.verbatim(quota)),
 })
 

@@ -3,18 +3,41 @@
 
 import type { Grant, Quota, RoleName, Verifier } from '@quorate/protocol/private'
 
+export type ScramHash = 'sha256' | 'sha512'
+
+/** The keys of a password for one SCRAM mechanism, as a Kafka tool sets them. The bytes are in hexadecimal digits. */
+export interface ScramVerifier {
+  readonly kind: 'scram'
+  readonly hash: ScramHash
+  readonly salt: string
+  readonly iterations: number
+  readonly storedKey: string
+  readonly serverKey: string
+}
+
+export interface StoredGrant extends Grant {
+  /**
+   * The certificate id by which a Kafka ACL has named the user, so that the ACL reads back with the same principal. It
+   * has no effect on the right.
+   */
+  readonly principal?: string
+}
+
 export interface Credential {
   /** The metadata index of the entry that added the credential. It is never reused, even by another user. */
   readonly id: number
-  readonly verifier: Verifier
+  readonly verifier: Verifier | ScramVerifier
 }
 
 /** A user is never modified. A change replaces the object, so results can be cached by its identity. */
 export interface User {
   readonly name: string
   readonly role?: RoleName
-  readonly grants: readonly Grant[]
-  /** Holds one credential, or two during a rotation, oldest first. */
+  readonly grants: readonly StoredGrant[]
+  /**
+   * Holds one credential, or two during a rotation, oldest first. All SCRAM verifiers count as one; see `rotationOf`. A
+   * user that a Kafka tool has created may have none.
+   */
   readonly credentials: readonly Credential[]
   /** The limits that are set for this user. The others follow the table's `defaultQuota`. */
   readonly quota?: Quota
@@ -26,6 +49,19 @@ export interface AccessTable {
   readonly locked: boolean
   readonly users: ReadonlyMap<string, User>
   readonly defaultQuota?: Quota | undefined
+}
+
+/** Returns a user's credentials as a rotation sees them, oldest first. The SCRAM verifiers form one group. */
+export function rotationOf(credentials: readonly Credential[]): Credential[][] {
+  const groups = Map.groupBy(credentials, (each) =>
+    each.verifier.kind === 'scram' ? 'scram' : each,
+  )
+  return [...groups.values()]
+}
+
+/** Returns grants as the API shows them: without their principals, and each only once. */
+export function plainGrants(grants: readonly StoredGrant[]): Grant[] {
+  return [...new Map(grants.map(({ right, on }) => [`${right} ${on}`, { right, on }])).values()]
 }
 
 export const openTable: AccessTable = { index: 0, locked: false, users: new Map() }

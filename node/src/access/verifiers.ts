@@ -11,29 +11,58 @@ import {
   verify,
 } from 'node:crypto'
 import { decodePublicNkey, type Verifier } from '@quorate/protocol/private'
+import type { Credential, ScramHash, ScramVerifier } from './table.ts'
 
 export type PasswordVerifier = Extract<Verifier, { kind: 'password' }>
 
-/** The PBKDF2 iterations of every password. It is part of the stored format, and the most that Kafka allows. */
+/** The PBKDF2 iterations of a `password` verifier. It is part of the stored format, and the most that Kafka allows. */
 export const passwordIterations = 16_384
+
+export const hashBytes = { sha256: 32, sha512: 64 } as const
+export const scramMechanisms = { sha256: 'SCRAM-SHA-256', sha512: 'SCRAM-SHA-512' } as const
+
+/** Says how a password is hashed with PBKDF2. */
+export type HashParameters = Pick<ScramVerifier, 'hash' | 'salt' | 'iterations'>
 
 /** `salt` is 16 random bytes in hexadecimal digits. */
 export function passwordVerifier(password: string, salt: string, generated: boolean): Verifier {
-  const keys = (hash: 'sha256' | 'sha512', bytes: number) =>
-    scramKeys(hash, pbkdf2Sync(password, Buffer.from(salt, 'hex'), passwordIterations, bytes, hash))
+  const keys = (hash: ScramHash) =>
+    scramKeys(hash, saltedPassword(password, { hash, salt, iterations: passwordIterations }))
   return {
     kind: 'password',
     generated,
     ...(generated ? { digest: tokenVerifier(password).sha256 } : {}),
     salt,
-    sha256: keys('sha256', 32),
-    sha512: keys('sha512', 64),
+    sha256: keys('sha256'),
+    sha512: keys('sha512'),
   }
 }
 
-/** `salted` is the result of PBKDF2 with SHA-256 for the password and the verifier's salt. */
-export function isPassword(verifier: PasswordVerifier, salted: Uint8Array): boolean {
-  return equalSecrets(scramKeys('sha256', salted).storedKey, verifier.sha256.storedKey)
+export function saltedPassword(
+  password: string,
+  { hash, salt, iterations }: HashParameters,
+): Buffer {
+  return pbkdf2Sync(password, Buffer.from(salt, 'hex'), iterations, hashBytes[hash], hash)
+}
+
+/** `salted` is the result of PBKDF2 with these parameters. */
+export function scramVerifier(
+  { hash, salt, iterations }: HashParameters,
+  salted: Uint8Array,
+): ScramVerifier {
+  return { kind: 'scram', hash, salt, iterations, ...scramKeys(hash, salted) }
+}
+
+/** Returns the keys that a credential has for one SCRAM mechanism, or undefined if it has none. */
+export function scramVerifierOf(
+  { verifier }: Credential,
+  hash: ScramHash,
+): ScramVerifier | undefined {
+  if (verifier.kind === 'scram') return verifier.hash === hash ? verifier : undefined
+  if (verifier.kind !== 'password') return undefined
+  const { storedKey, serverKey } = verifier[hash]
+  const { salt } = verifier
+  return { kind: 'scram', hash, salt, iterations: passwordIterations, storedKey, serverKey }
 }
 
 export function tokenVerifier(token: string): Extract<Verifier, { kind: 'token' }> {

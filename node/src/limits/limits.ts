@@ -448,7 +448,14 @@ export const limitTable = {
     value: 100,
     unit: 'count',
     error: 'QUORATE_INVALID_ARGUMENT',
-    about: 'Grants of one user.',
+    about: 'Grants of one user, apart from those of `--acl`.',
+    replicated: true,
+  },
+  userAclGrantsMax: {
+    value: 400,
+    unit: 'count',
+    error: 'QUORATE_INVALID_ARGUMENT',
+    about: 'The `--acl` grants of one user.',
     replicated: true,
   },
   accessBytesMax: {

@@ -366,6 +366,7 @@ void ({
   takesPerSessionMax: 'drains',
   uncommittedBytesMax: 'drains',
   userGrantsMax: 'request',
+  userAclGrantsMax: 'request',
   waitingFetchesMax: 'drains',
   waitingReadsMax: 'drains',
   windowBytesMax: 'drains',

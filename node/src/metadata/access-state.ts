@@ -75,5 +75,7 @@ export class AccessState {
 }
 
 function keysOf({ credentials }: User): string[] {
-  return credentials.flatMap(({ verifier }) => credentialKey(verifier) ?? [])
+  return credentials.flatMap(({ verifier }) =>
+    verifier.kind === 'scram' ? [] : (credentialKey(verifier) ?? []),
+  )
 }

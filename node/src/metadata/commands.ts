@@ -24,6 +24,7 @@ import {
   validKafkaGroupName,
   verifier,
 } from '@quorate/protocol/private'
+import { scramHashSchema, scramVerifierSchema, storedGrantSchema } from '../access/stored-table.ts'
 import { incarnationFields } from '../text/node-id.ts'
 import { zonePattern } from '../text/zone-name.ts'
 import { orderBySchema, settingsSchema, startSchema } from './group-settings.ts'
@@ -321,12 +322,45 @@ const setUser = withKind('set-user', {
   quota: s.optionalOrUndefined(s.verbatim(quotaChange)),
 })
 
-/** The commands that change the access table. They need feature level 6, and quotas need level 8. */
+/** One step of `alter-users`. Its parts are applied in the order of its fields. */
+const userAlteration = s.strict({
+  name: userName,
+  /**
+   * If this is set, the step is for the user who logs in with this certificate id. If nobody does, the user `name` is
+   * created with it.
+   */
+  certificate: s.optional(s.text),
+  /** Grants that are replaced by their parts if the user has them, so that one of the parts can be revoked. */
+  split: s.optional(
+    s.list(s.strict({ whole: storedGrantSchema, parts: s.list(storedGrantSchema) })),
+  ),
+  /** A grant that the user does not have is ignored. */
+  revoke: s.optional(s.list(storedGrantSchema)),
+  grant: s.optional(s.list(storedGrantSchema)),
+  deleteScram: s.optional(s.list(scramHashSchema)),
+  /** Invariant: it has at most one verifier for each hash. */
+  setScram: s.optional(s.list(scramVerifierSchema)),
+  quota: s.optional(s.verbatim(quotaChange)),
+})
+
+/**
+ * Applies all steps of a Kafka request, or none. As in Kafka, a user exists while something is stored about it, so the
+ * command creates and removes users by itself. Requests that run in parallel therefore need no order.
+ */
+const alterUsers = withKind('alter-users', {
+  seenIndex,
+  seenLocked,
+  users: s.list(userAlteration),
+  defaultQuota: s.optional(s.verbatim(quotaChange)),
+})
+
+/** The commands that change the access table. They need feature level 6. Quotas and `alter-users` need level 8. */
 export const accessSchemas = [
   setUser,
   withKind('remove-user', { seenIndex, seenLocked, name: userName }),
   withKind('set-lock', { seenIndex, seenLocked, locked: s.flag }),
   withKind('set-default-quota', { seenIndex, seenLocked, quota: s.verbatim(quotaChange) }),
+  alterUsers,
 ] as const
 
 // ── all commands ───────────────────────────────────────────────────────────────────────────────
@@ -365,6 +399,8 @@ export type MetadataCommand = ValueOf<typeof commandSchema>
 export type GroupCommand = ValueOf<(typeof groupSchemas)[number]>
 export type AccessCommand = ValueOf<(typeof accessSchemas)[number]>
 export type SetUser = ValueOf<typeof setUser>
+export type UserAlteration = ValueOf<typeof userAlteration>
+export type AlterUsers = ValueOf<typeof alterUsers>
 export type JoinGroup = ValueOf<typeof joinGroup | typeof joinLetters>
 export type SetRebalancing = ValueOf<typeof rebalancingSchema>
 export type CreateTopic = ValueOf<typeof createTopic>

@@ -109,6 +109,7 @@ export function execute(
     case 'set-user':
     case 'remove-user':
     case 'set-default-quota':
+    case 'alter-users':
     case 'set-lock':
       return executeAccess(state.access, command, entry)
   }

@@ -177,9 +177,11 @@ export function levelOfRequest(request: MetadataRequest): number {
       return backlogLevel
     case 'set-user':
     case 'remove-user':
-    case 'set-default-quota':
     case 'set-lock':
       return accessLevel
+    case 'set-default-quota':
+    case 'alter-users':
+      return sizeLevel
     case 'set-zone':
       return zonesLevel
     case 'set-backup-time':

@@ -6,6 +6,7 @@ import type { AdaptedApi } from '../../src/doors/kafka/exchange.ts'
 import { adapters } from '../../src/handlers/kafka/adapters.ts'
 import { nearMisses, waysTo } from '../access/needed-rights.ts'
 import { oneRecord, RightsRig } from '../access/rights-rig.ts'
+import { acl, anyAcl, upsertion } from './access-rig.ts'
 import { errorIn, TopicsClient } from './topics-rig.ts'
 import { transactionalBatch } from './transactions-rig.ts'
 
@@ -83,6 +84,20 @@ const inTransaction = (needs: string[], run: Case['run']): Case => ({
 
 const listTransactions = (by: TopicsClient) =>
   by.request('ListTransactions', { stateFilters: [], producerIdFilters: [] })
+
+const forAdmins = (run: Case['run'], changes?: string): Case => ({
+  needs: ['admin'],
+  run,
+  refusal: 'CLUSTER_AUTHORIZATION_FAILED',
+  ...(changes && { changes }),
+})
+
+const creations = [acl('shop', 'READ topic orders')]
+const setsQuota = (validateOnly: boolean) => (by: TopicsClient) => {
+  const ops = [{ key: 'producer_byte_rate', value: 2048, remove: false }]
+  const entries = [{ entity: [{ entityType: 'user', entityName: 'shop' }], ops }]
+  return by.request('AlterClientQuotas', { entries, validateOnly })
+}
 
 /** Each reset commits another offset, because one that changes nothing is not audited. */
 let resets = 0
@@ -282,6 +297,32 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
   ListGroups: [reads([], (by) => by.request('ListGroups', {}))],
   DeleteGroups: [managesGroup((by) => by.request('DeleteGroups', { groupNames: [groupId] }))],
   OffsetDelete: [managesGroup((by) => by.request('OffsetDelete', { groupId, topics: [] }))],
+  DescribeAcls: [forAdmins((by) => by.request('DescribeAcls', anyAcl))],
+  CreateAcls: [
+    forAdmins((by) => by.request('CreateAcls', { creations }), 'user shop, grant consume orders'),
+  ],
+  DeleteAcls: [
+    forAdmins(
+      (by) =>
+        admin.request('CreateAcls', { creations }) &&
+        by.request('DeleteAcls', { filters: creations }),
+      'user shop, revoke consume orders',
+    ),
+  ],
+  DescribeUserScramCredentials: [forAdmins((by) => by.request('DescribeUserScramCredentials', {}))],
+  AlterUserScramCredentials: [
+    forAdmins((by) => {
+      const upsertions = [upsertion('shop', 256, 'secret')]
+      return by.request('AlterUserScramCredentials', { deletions: [], upsertions })
+    }, 'user shop, set SCRAM-SHA-256'),
+  ],
+  DescribeClientQuotas: [
+    forAdmins((by) => by.request('DescribeClientQuotas', { components: [], strict: false })),
+  ],
+  AlterClientQuotas: [
+    forAdmins(setsQuota(false), 'user shop, produceRate 2048'),
+    forAdmins(setsQuota(true)),
+  ],
 }
 
 /** Runs a case as a new user, and returns the answer and the user's audit records. */

@@ -40,6 +40,7 @@ const scalars = {
   int16: integer(0x7fff),
   int32: fc.oneof({ weight: 4, arbitrary: integer(0x7fffffff) }, fc.constant(2000)),
   int64: integer(Number.MAX_SAFE_INTEGER),
+  float64: fc.oneof(fc.constant(2048), fc.double()),
   uuid: fc.oneof(
     fc.constant('0'.repeat(32)),
     fc.uuid().map((uuid) => uuid.replaceAll('-', '')),

@@ -24,7 +24,10 @@ import { quota, quotaChange } from './quota-bodies.ts'
 export const roles = ['metrics', 'monitor', 'operator', 'admin'] as const
 export type RoleName = (typeof roles)[number]
 
-/** The rights that a grant can give. Each is named like its flag of `quorate user grant`. */
+/**
+ * The rights that a grant can give. Each is named like its flag of `quorate user grant`. A grant of `acl` holds a Kafka
+ * ACL that no other grant equals.
+ */
 export const grantRights = [
   'produce',
   'consume',
@@ -35,6 +38,7 @@ export const grantRights = [
   'publish',
   'subscribe',
   'backup',
+  'acl',
 ] as const
 export type GrantRight = (typeof grantRights)[number]
 
@@ -53,7 +57,7 @@ const grantFields = {
   right: oneOf(...grantRights),
   /**
    * The name, pattern or prefix of the topics, groups, transactional ids or subjects that the right is granted on, or
-   * `cluster` for `backup`.
+   * `cluster` for `backup`. For `acl`, it is an operation and a resource, such as `DESCRIBE topic orders`.
    */
   on: refined(text, { minLength: 1, maxLength: 256 }),
 }
@@ -124,8 +128,13 @@ const userFields = {
   name: text,
   role: optional(role),
   grants: list(grant),
-  /** The kinds of the user's credentials, oldest first. There are two during a rotation. */
+  /**
+   * The kinds of the user's credentials, oldest first. There are two during a rotation. A user that a Kafka tool has
+   * created may have none.
+   */
   credentials: list(oneOf('password', 'token', 'nkey', 'certificate', 'oidc')),
+  /** The SCRAM mechanisms for which a Kafka tool has set the user's password, if it has. */
+  scram: optional(texts),
   /** The ids of the certificates with which the user logs in, if there are any. */
   certificates: optional(texts),
   /** The claims with which the user logs in, each as `CLAIM=VALUE`, if there are any. */

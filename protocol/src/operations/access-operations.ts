@@ -3,7 +3,7 @@ import * as access from '../bodies/access-bodies.ts'
 import { defaultQuotaRequest } from '../bodies/quota-bodies.ts'
 import { nothing, theDefaultQuota, theUser } from './changes.ts'
 import { accessLevel, kafkaLevel, sizeLevel } from './feature-levels.ts'
-import { operation } from './operation.ts'
+import { encoded, type Operation, operation } from './operation.ts'
 import { admin } from './rights.ts'
 
 function userSetLevel({
@@ -14,8 +14,30 @@ function userSetLevel({
 }: access.UserSetRequest): number {
   if (quota !== undefined || credential?.kind === 'certificate' || credential?.kind === 'oidc')
     return sizeLevel
-  const isForKafka = [...grant, ...revoke].some(({ right }) => right === 'transactional-id')
-  return isForKafka ? kafkaLevel : accessLevel
+  const rights = [...grant, ...revoke].map(({ right }) => right)
+  if (rights.includes('acl')) return sizeLevel
+  return rights.includes('transactional-id') ? kafkaLevel : accessLevel
+}
+
+const kafkaReadAccess: Operation<unknown, unknown> = {
+  meaning: 'Reads ACLs, SCRAM credentials or client quotas, or validates a change of them.',
+  request: encoded('internal'),
+  reply: encoded('internal'),
+  needs: admin,
+  changes: nothing,
+  level: kafkaLevel,
+  retry: 'safe',
+  servedBy: 'any',
+}
+
+const kafkaAlterAccess: Operation<{ readonly description: string }, unknown> = {
+  ...kafkaReadAccess,
+  meaning: 'Changes ACLs, SCRAM credentials or client quotas.',
+  request: encoded('internal'),
+  changes: ({ body }) => body.description,
+  level: sizeLevel,
+  retry: 'unsafe',
+  servedBy: 'all',
 }
 
 export const accessOperations = {
@@ -67,6 +89,8 @@ export const accessOperations = {
     retry: 'safe',
     servedBy: 'any',
   }),
+  'kafka-read-access': kafkaReadAccess,
+  'kafka-alter-access': kafkaAlterAccess,
   lock: operation({
     meaning: 'Locks or unlocks the cluster.',
     request: access.lockRequest,

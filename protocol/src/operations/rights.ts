@@ -14,7 +14,9 @@ import type { TransactOperation } from '../codecs/transact-types.ts'
  * At a dead-letter queue, `ask` and `acknowledge` need only consume on its group.
  */
 export type TopicUse =
-  'describe' | 'produce' | 'consume' | 'manage' | 'ask' | 'acknowledge' | 'decide'
+  ('describe' | 'produce' | 'consume' | 'manage' | 'ask' | 'acknowledge' | 'decide') | ManagingUse
+/** The parts of `manage` that Kafka's ACLs allow one by one. `grow` adds partitions, and `configure` changes options. */
+type ManagingUse = 'create' | 'grow' | 'configure' | 'delete'
 export type GroupUse = 'describe' | 'consume' | 'manage'
 
 /** Something that a request needs. Resources are named as the request names them, which may be by an id. */

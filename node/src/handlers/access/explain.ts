@@ -10,7 +10,14 @@ import {
   type RoleName,
   roles,
 } from '@quorate/protocol/private'
-import { allowedBy, isOwnInbox, type Permission, remedyFor } from '../../access/rights.ts'
+import {
+  allowedBy,
+  grantProblem,
+  isOwnInbox,
+  type Permission,
+  remedyFor,
+} from '../../access/rights.ts'
+import { plainGrants } from '../../access/table.ts'
 import type { ApiRequest } from '../../api/request.ts'
 import { handlerModule, type Needs } from '../common/context.ts'
 import { queuePermissions } from '../common/permissions.ts'
@@ -39,9 +46,7 @@ function handleExplain(context: Context, request: ApiRequest<'explain'>): undefi
     allowed: missing.length === 0,
     enforced: guard.enforcesRights(request.caller),
     // A role that includes one of these permissions includes them all.
-    grants: role
-      ? []
-      : [...new Map(grants.map((each) => [`${each.right} ${each.on}`, each])).values()],
+    grants: role ? [] : plainGrants(grants),
     ...(role && { role }),
   })
 }
@@ -56,6 +61,8 @@ function permissionsOf(context: Context, { right, on }: ExplainRequest): Permiss
     throw invalid('a backup is of the whole cluster, so backup takes no topic, group or subject')
   }
   if (on === undefined) throw invalid(`${right} needs the name of a topic, group or subject`)
+  const problem = right === 'acl' ? grantProblem({ right, on }) : undefined
+  if (problem !== undefined) throw invalid(problem)
   if (right === 'subscribe' && isOwnInbox(on)) return []
   const isOnTopic =
     right === 'describe' || right === 'produce' || right === 'consume' || right === 'manage'

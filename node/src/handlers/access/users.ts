@@ -4,7 +4,8 @@
 import { QuorateError } from '@quorate/protocol'
 import { decodePublicNkey, invalid, s, type UserDescription } from '@quorate/protocol/private'
 import { grantProblem } from '../../access/rights.ts'
-import { openTable, type User } from '../../access/table.ts'
+import { openTable, plainGrants, rotationOf, type User } from '../../access/table.ts'
+import { scramMechanisms } from '../../access/verifiers.ts'
 import type { PeerMethod } from '../../api/peers.ts'
 import type { AnyRequest, ApiRequest } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
@@ -42,7 +43,7 @@ export const usersModule = handlerModule(
   {
     'user-set': setUser,
     'user-remove': (context, request) =>
-      change(context, request, { kind: 'remove-user', name: request.body.name }),
+      changeAccess(context, request, { kind: 'remove-user', name: request.body.name }),
     'default-quota': setDefaultQuota,
     'user-list': listUsers,
     lock: setLock,
@@ -78,7 +79,7 @@ function* setUser(context: Context, request: ApiRequest<'user-set'>): ReplyTask<
     ...(quota && { quota }),
   }
   const command = { kind: 'set-user', name, role, grant, revoke, credential, ...flags } as const
-  const { unconfirmed } = yield* change(context, request, command)
+  const { unconfirmed } = yield* changeAccess(context, request, command)
   const user = context.guard.current.table?.users.get(name)
   const isApplied = user !== undefined && !unconfirmed.includes(context.cluster.self)
   return { unconfirmed, ...(isApplied && { user: describeUser(user) }) }
@@ -89,7 +90,10 @@ function* setDefaultQuota(
   request: ApiRequest<'default-quota'>,
 ): ReplyTask<'default-quota'> {
   const { quota } = request.body
-  const { unconfirmed } = yield* change(context, request, { kind: 'set-default-quota', quota })
+  const { unconfirmed } = yield* changeAccess(context, request, {
+    kind: 'set-default-quota',
+    quota,
+  })
   const defaultQuota = context.guard.current.table?.defaultQuota
   return { unconfirmed, ...(defaultQuota && { defaultQuota }) }
 }
@@ -114,6 +118,9 @@ function* listUsers(context: Context, request: ApiRequest<'user-list'>): ReplyTa
 function describeUser({ name, role, grants, credentials, quota }: User): UserDescription {
   const verifiers = credentials.map(({ verifier }) => verifier)
   const salt = verifiers.find((verifier) => verifier.kind === 'password')?.salt
+  const scram = verifiers.flatMap((each) =>
+    each.kind === 'scram' ? scramMechanisms[each.hash] : [],
+  )
   const certificates = verifiers.flatMap((each) => (each.kind === 'certificate' ? each.id : []))
   const claims = verifiers.flatMap((each) =>
     each.kind === 'oidc' ? `${each.claim}=${each.value}` : [],
@@ -121,8 +128,12 @@ function describeUser({ name, role, grants, credentials, quota }: User): UserDes
   return {
     name,
     ...(role !== undefined && { role }),
-    grants,
-    credentials: verifiers.map(({ kind }) => kind),
+    grants: plainGrants(grants),
+    credentials: rotationOf(credentials).map(([first]) => {
+      const { kind } = first!.verifier
+      return kind === 'scram' ? 'password' : kind
+    }),
+    ...(scram.length > 0 && { scram: [...new Set(scram)].sort() }),
     ...(certificates.length > 0 && { certificates }),
     ...(claims.length > 0 && { claims }),
     ...(quota && { quota }),
@@ -133,7 +144,7 @@ function describeUser({ name, role, grants, credentials, quota }: User): UserDes
 function* setLock(context: Context, request: ApiRequest<'lock'>): ReplyTask<'lock'> {
   const { locked, force } = request.body
   if (locked && force !== true) yield* checkLockable(context)
-  return yield* change(context, request, { kind: 'set-lock', locked })
+  return yield* changeAccess(context, request, { kind: 'set-lock', locked })
 }
 
 /** Asks every node for signs of clients that a lock would refuse, and throws if there are any. */
@@ -167,7 +178,7 @@ function obstaclesOf(node: string, { anonymousClients, sinceRefusalMs }: AccessR
  * The caller is authorized again with the latest table. A node that was down or cut off may still admit a removed admin, or
  * be open in a locked cluster. Such a caller could otherwise create an admin for itself once the node has reconnected.
  */
-function* change(
+export function* changeAccess(
   context: Context,
   { caller, verb }: AnyRequest,
   command: ChangeOf<AccessCommand>,

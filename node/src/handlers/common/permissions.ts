@@ -6,12 +6,16 @@ import type { GroupUse, TopicUse } from '@quorate/protocol/private'
 import type { Permission } from '../../access/rights.ts'
 import type { MetadataState } from '../../metadata/state.ts'
 
-/** The rights that allow each use of an ordinary topic. One of them is enough. */
+/** The rights that allow each use of an ordinary topic. One of them is enough, and a refusal names the first. */
 export const topicRights = {
   describe: ['describe'],
   produce: ['produce'],
   consume: ['consume'],
   manage: ['manage'],
+  create: ['manage', 'create'],
+  grow: ['manage', 'grow'],
+  configure: ['manage', 'configure'],
+  delete: ['manage', 'delete'],
   ask: ['produce', 'consume'],
   acknowledge: ['consume'],
   decide: ['produce', 'manage'],
@@ -38,8 +42,13 @@ export function queuePermissions(state: MetadataState, use: TopicUse, queue: str
   const group = groupOfQueue(queue)
   switch (use) {
     case 'describe':
-    case 'manage':
       return [groupPermission(use, group)]
+    case 'manage':
+    case 'create':
+    case 'grow':
+    case 'configure':
+    case 'delete':
+      return [groupPermission('manage', group)]
     case 'ask':
     case 'acknowledge':
       return [groupPermission('consume', group)]

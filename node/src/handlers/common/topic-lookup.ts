@@ -23,7 +23,7 @@ interface ResolveOptions {
   readonly batchBytes?: number | undefined
   /**
    * True if the caller is about to produce. An unknown topic is then created, if the node creates topics automatically,
-   * the topic is not a dead-letter queue, and the caller may manage it.
+   * the topic is not a dead-letter queue, and the caller may create it.
    */
   readonly forProduce?: boolean
   /** The topic id that the caller has, if any. An id newer than this node's metadata triggers a linearizable read. */
@@ -73,6 +73,7 @@ export function mayCreate({ cluster, guard }: Context, request: AnyRequest, name
   if (!cluster.autoCreateTopics || isLetterTopic(name)) return false
   // The forwarding node knew the topic, so it has been deleted since. This node cannot tell who the client is.
   if (request.isForwarded) return !guard.isLocked
+  if (guard.has(request.caller, { right: 'create', on: name })) return true
   return guard.check(request.caller, request.verb, { right: 'manage', on: name }) === undefined
 }
 

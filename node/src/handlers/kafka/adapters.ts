@@ -2,6 +2,8 @@
 // and the SASL requests.
 
 import { handlerModule } from '../common/context.ts'
+import { aclAdapters } from './acls.ts'
+import { clientQuotaAdapters } from './client-quotas.ts'
 import { consumerGroupAdapters } from './consumer-groups.ts'
 import { deletedTopicsMethod } from './current-topics.ts'
 import { fetchAdapters } from './fetch.ts'
@@ -15,6 +17,7 @@ import { mirrorMethod } from './mirror.ts'
 import { nativeOffsetsMethod } from './native-offsets.ts'
 import { produceAdapters } from './produce.ts'
 import { reassignmentAdapters } from './reassignments.ts'
+import { scramAdapters } from './scram-users.ts'
 import type { KafkaAdapters } from './session.ts'
 import { topicAdapters } from './topics.ts'
 import { transactionAdminAdapters } from './transaction-admin.ts'
@@ -35,6 +38,9 @@ export const adapters: KafkaAdapters = {
   ...groupOffsetAdapters,
   ...transactionAdapters,
   ...transactionAdminAdapters,
+  ...aclAdapters,
+  ...scramAdapters,
+  ...clientQuotaAdapters,
 }
 
 export const kafkaModule = handlerModule<never>({}, [

@@ -22,11 +22,12 @@ export const aclBits = {
 }
 const { READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS } = aclBits
 
-/** Every user may read the settings of brokers. */
+/** Every user may read the settings of brokers. ALTER stands for changing ACLs and SCRAM credentials. */
 export function operationsOnCluster(context: Authorizing, caller: Caller): number {
   const allowed = bitsOf(context, caller, [
     [{ on: 'cluster', role: 'monitor' }, DESCRIBE],
     [{ on: 'cluster', role: 'operator' }, CREATE],
+    [{ on: 'users' }, ALTER],
     [{ on: 'some-topic', use: 'produce' }, aclBits.IDEMPOTENT_WRITE],
   ])
   return allowed | DESCRIBE_CONFIGS
@@ -38,7 +39,10 @@ export function operationsOnTopic(context: Authorizing, caller: Caller, topic: s
     [{ on: 'topic', use: 'describe', topic }, DESCRIBE | DESCRIBE_CONFIGS],
     [{ on: 'topic', use: 'consume', topic }, READ],
     [{ on: 'topic', use: 'produce', topic }, WRITE],
-    [{ on: 'topic', use: 'manage', topic }, CREATE | DELETE | ALTER | ALTER_CONFIGS],
+    [{ on: 'topic', use: 'create', topic }, CREATE],
+    [{ on: 'topic', use: 'delete', topic }, DELETE],
+    [{ on: 'topic', use: 'grow', topic }, ALTER],
+    [{ on: 'topic', use: 'configure', topic }, ALTER_CONFIGS],
   ])
   return isLetterTopic(topic) ? allowed & ~(WRITE | CREATE | DELETE | ALTER) : allowed
 }

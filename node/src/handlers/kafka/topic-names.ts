@@ -3,7 +3,7 @@
 // this node's copy of the metadata, which may lag.
 
 import { isLetterTopic, type QuorateError } from '@quorate/protocol'
-import { deadLetterQueueOf, isKafkaInternalTopic } from '@quorate/protocol/private'
+import { deadLetterQueueOf, isKafkaInternalTopic, type TopicUse } from '@quorate/protocol/private'
 import { invalidKafkaName } from '../../api/kafka-errors.ts'
 import type { AnyRequest } from '../../api/request.ts'
 import { noUuid } from '../../doors/kafka/wire/fields.ts'
@@ -121,7 +121,7 @@ function hasKafkaName(context: Needs<'cluster' | 'metadata'>, topic: TopicMetada
 export function topicRefusal(
   context: Authorizing,
   request: AnyRequest,
-  use: 'describe' | 'produce' | 'consume' | 'manage',
+  use: TopicUse,
   kafkaName: string,
 ): QuorateError | undefined {
   const topic = nativeNameOf(context, kafkaName)

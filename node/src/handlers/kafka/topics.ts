@@ -4,7 +4,7 @@
 // ignored, because the operations have their own.
 
 import { isLetterTopic, QuorateError } from '@quorate/protocol'
-import { groupBy, type RequestOf } from '@quorate/protocol/private'
+import { groupBy, type RequestOf, type TopicUse } from '@quorate/protocol/private'
 import {
   KafkaArgumentError,
   type KafkaTranslations,
@@ -114,7 +114,7 @@ function statusOf(
 function* lookUp(
   context: Context,
   request: AnyRequest,
-  use: 'describe' | 'manage',
+  use: TopicUse,
 ): Task<TopicMetadata | undefined> {
   // Refresh the metadata before authorizing. The rights needed for a name such as `__dlq.billing` depend on whether a
   // real topic has that name.
@@ -124,11 +124,7 @@ function* lookUp(
   return findKafkaTopic(context, { name: request.topic })
 }
 
-function* existingTopic(
-  context: Context,
-  request: AnyRequest,
-  use: 'describe' | 'manage',
-): Task<TopicMetadata> {
+function* existingTopic(context: Context, request: AnyRequest, use: TopicUse): Task<TopicMetadata> {
   const topic = yield* lookUp(context, request, use)
   if (topic === undefined) throw missingTopic(request.topic)
   return topic
@@ -139,7 +135,7 @@ function* handleCreate(
   request: ItemCall<NewTopic>,
 ): Task<Partial<KafkaResponse<'CreateTopics'>['topics'][number]>> {
   const { topic: name, body } = request
-  if (yield* lookUp(context, request, 'manage'))
+  if (yield* lookUp(context, request, 'create'))
     throw new QuorateError('QUORATE_TOPIC_EXISTS', name)
   const reservation = reservationOf(name)
   if (reservation) throw new QuorateError('QUORATE_INVALID_TOPIC', `${name}; ${reservation}`)
@@ -220,7 +216,7 @@ function* nameOf(context: Context, request: KafkaCall<KafkaTopicReference>): Tas
 
 /** Deletes a topic and returns its UUID. If the request has a UUID as its body, the topic must have that one. */
 function* handleDelete(context: Context, request: KafkaCall<string | undefined>): Task<string> {
-  const topic = yield* existingTopic(context, request, 'manage')
+  const topic = yield* existingTopic(context, request, 'delete')
   const uuid = uuidOf(context, topic)
   if (uuid !== (request.body ?? uuid)) throw missingTopic(request.topic)
   if (isLetterTopic(topic.name)) checkDeadLetterVerb(context, 'delete', topic.name)
@@ -235,7 +231,7 @@ function* handleDeleteRecords(
   request: KafkaCall<RequestOf<'kafka-delete-records'>>,
 ): Task<number> {
   const { partition, below } = request.body
-  const { id: topicId, name, config, partitions } = yield* existingTopic(context, request, 'manage')
+  const { id: topicId, name, config, partitions } = yield* existingTopic(context, request, 'delete')
   if (partitions[partition] === undefined) throw missingTopic(`${name}/${partition}`)
   if (isLetterTopic(name)) throw new QuorateError('QUORATE_INVALID_TOPIC', `${name} is read-only`)
   if (config.cleanupPolicy === 'compact')
@@ -289,7 +285,7 @@ function* handleAlter(
   request: ItemCall<{ readonly changes: readonly KafkaConfigChange[] }>,
 ): Task {
   const { changes, dryRun } = request.body
-  const { name, config: before } = yield* existingTopic(context, request, 'manage')
+  const { name, config: before } = yield* existingTopic(context, request, 'configure')
   const { after, request: options } = configChange(before, changes, context.metadata().state.level)
   // Write nothing to the metadata log if no option changes. MirrorMaker resends every topic's options periodically.
   if (dryRun || isSameConfig(before, after)) return
@@ -303,7 +299,7 @@ function* handleGrow(
   request: ItemCall<KafkaRequest<'CreatePartitions'>['topics'][number]>,
 ): Task {
   const { count, assignments, dryRun } = request.body
-  const topic = yield* existingTopic(context, request, 'manage')
+  const topic = yield* existingTopic(context, request, 'grow')
   const { name } = topic
   const refusal = growthRefusal(context.metadata().state, topic, count)
   if (refusal?.code === 'QUORATE_INVALID_ARGUMENT')

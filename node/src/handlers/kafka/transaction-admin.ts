@@ -47,12 +47,13 @@ type PartitionProducers = Omit<
 
 const { NONE } = kafkaErrors
 
-/** Returns what the caller needs to see a transactional id. The role `monitor` shows all of them. */
-function needToSee(context: Authorizing, { caller }: KafkaCall, transactionalId: string): Need {
-  const monitors = { on: 'cluster', role: 'monitor' } as const
-  return context.guard.has(caller, { right: 'monitor' })
-    ? monitors
-    : { on: 'transactional-id', transactionalId }
+/** Returns what the caller still needs to see a transactional id. The role `monitor` and a DESCRIBE ACL show it too. */
+function needsToSee(context: Authorizing, { caller }: KafkaCall, transactionalId: string): Need[] {
+  const sees = context.guard.has(caller, {
+    right: 'describe-transactional-id',
+    on: transactionalId,
+  })
+  return sees ? [] : [{ on: 'transactional-id', transactionalId }]
 }
 
 /** Clients ask every broker, so only the coordinator lists anything. */
@@ -84,8 +85,8 @@ function* handleList(
       if (states.size > 0 && !states.has(transactionState)) continue
       if (producerIds.size > 0 && !producerIds.has(state.producerId)) continue
       if (durationFilter >= 0 && openMs <= durationFilter) continue
-      if (!isAllowed(context, request.caller, needToSee(context, request, transactionalId)))
-        continue
+      const needs = needsToSee(context, request, transactionalId)
+      if (!needs.every((need) => isAllowed(context, request.caller, need))) continue
       if (matches(transactionalId))
         listed.push({ transactionalId, producerId: state.producerId, transactionState })
     }
@@ -96,7 +97,7 @@ function* handleList(
 
 function* handleDescribe(context: Context, request: KafkaCall<string>): Task<Described> {
   const transactionalId = request.body
-  const refusal = refusalOf(context, request, [needToSee(context, request, transactionalId)])
+  const refusal = refusalOf(context, request, needsToSee(context, request, transactionalId))
   if (refusal !== undefined) throw refusal
   const { releases } = localCoordinator(context)
   const found = yield* askCoordinator(context, (_groups, all) => all.describe(transactionalId))

@@ -4,7 +4,16 @@
 import { type Chunks, emptyChunks } from '@quorate/protocol'
 
 type Scalar =
-  'bool' | 'int8' | 'int16' | 'int32' | 'int64' | 'uuid' | 'string' | 'bytes' | 'records'
+  | 'bool'
+  | 'int8'
+  | 'int16'
+  | 'int32'
+  | 'int64'
+  | 'float64'
+  | 'uuid'
+  | 'string'
+  | 'bytes'
+  | 'records'
 
 /** Says how a field is encoded, and in which versions of its message. */
 export type WireLayout = (
@@ -82,6 +91,7 @@ export const int16 = scalar<number>('int16', 0)
 export const int32 = scalar<number>('int32', 0)
 /** A 64-bit integer as a JavaScript number. The reader clamps it to ±(2^53 - 1). */
 export const int64 = scalar<number>('int64', 0)
+export const float64 = scalar<number>('float64', 0)
 /** A UUID as 32 hexadecimal digits. */
 export const uuid = scalar<string>('uuid', noUuid)
 export const string = scalar<string>('string', '')

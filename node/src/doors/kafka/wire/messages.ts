@@ -2,6 +2,7 @@
 // fields of its request and response. From the version `flexible` on, lengths are varints and every struct ends with
 // tagged fields. The table lists no tagged field, because quorate needs none of them.
 
+import { accessMessages } from './access-messages.ts'
 import { clusterMessages } from './cluster-messages.ts'
 import { groupMessages } from './group-messages.ts'
 import { recordMessages } from './record-messages.ts'
@@ -15,6 +16,7 @@ export const messages = {
   ...transactionMessages,
   ...topicMessages,
   ...clusterMessages,
+  ...accessMessages,
   ...refusedMessages,
 }
 

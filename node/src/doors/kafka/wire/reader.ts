@@ -102,6 +102,8 @@ class MessageReader {
         return this.integer(4)
       case 'int64':
         return Math.max(Number.MIN_SAFE_INTEGER, Math.min(this.integer(8), Number.MAX_SAFE_INTEGER))
+      case 'float64':
+        return Buffer.from(joinChunks(this.take(8))).readDoubleBE()
       case 'uuid':
         return FieldReader.of(this.take(16)).hex128()
       case 'struct': {

@@ -72,6 +72,7 @@ class MessageWriter {
     else if (layout.kind === 'int16') fields.uint16((value as number) & 0xffff)
     else if (layout.kind === 'int32') fields.uint32((value as number) >>> 0)
     else if (layout.kind === 'int64') fields.int64(value as number)
+    else if (layout.kind === 'float64') fields.bytes(doubleBytes(value as number))
     else if (layout.kind === 'uuid') fields.hex128(value as string)
     else if (layout.kind === 'array') {
       const items = value as readonly unknown[]
@@ -144,4 +145,10 @@ class MessageWriter {
     } else if (kind === 'string') this.fields.uint16(length & 0xffff)
     else this.fields.uint32(length >>> 0)
   }
+}
+
+function doubleBytes(value: number): Uint8Array {
+  const bytes = Buffer.alloc(8)
+  bytes.writeDoubleBE(value)
+  return bytes
 }
