@@ -46,6 +46,11 @@ export interface Caller {
    */
   readonly hasSentAll?: (() => boolean) | undefined
   /**
+   * Asks whether a record of this size may be leased to the caller's session now, and charges it to the user's consume
+   * rate if so. It is absent if the user has no such rate.
+   */
+  readonly admitsRecord?: ((byteLength: number) => boolean) | undefined
+  /**
    * True once the connection has closed. Requests that have already arrived are still carried out and answered,
    * because a reply may reach the requester over another connection.
    */
@@ -67,6 +72,7 @@ export class ConnectedCaller implements Caller {
   clientLevel: number | undefined
   replyBytesMax: number | undefined
   hasSentAll: Caller['hasSentAll']
+  admitsRecord: Caller['admitsRecord']
   readonly door: DoorKind
   readonly connection: number
   readonly peer: string

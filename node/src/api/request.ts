@@ -26,6 +26,11 @@ export interface ApiCall<Each extends Verb> extends Invocation<RequestOf<Each>> 
   /** True if the caller has given no deadline but is likely to time out soon, as standard NATS clients do. */
   readonly hasShortTimeout: boolean
   /**
+   * Set for a `next` or `receive` of a user that has a consume rate. The time for which the request has waited for that rate
+   * counts as part of its long poll, and a reply with several messages has at most `replyBytesMax`.
+   */
+  readonly pacing?: { readonly waitedMs: number; readonly replyBytesMax: number } | undefined
+  /**
    * Sends the reply. Either `respond` or `fail` must be called, even if nobody waits, because until then the
    * request counts against the limits of its connection. Only the first call has an effect.
    */

@@ -100,8 +100,8 @@ export class PlainDoor {
       return 'this node requires a login, and was started without --fabric-user'
     const user = context.guard.current.table?.users.get(name)
     const credential = user?.credentials.at(-1)
-    if (user === undefined || credential === undefined)
-      return `--fabric-user names ${name}, but there is no such user`
+    if (user === undefined) return `--fabric-user names ${name}, but there is no such user`
+    if (credential === undefined) return `--fabric-user names ${name}, who has no credential`
     if (hasRole(user, 'admin')) return `--fabric-user names ${name}, who must not be an admin`
     return { user: name, credential: credential.id }
   }

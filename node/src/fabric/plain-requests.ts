@@ -7,15 +7,18 @@ import {
   errorOfBody,
   headerNames,
   joinChunks,
+  type NatsMessage,
   nextHeaders,
   parseApiSubject,
   QuorateError,
   type Verb,
 } from '@quorate/protocol'
 import type { Bus, BusMessage, FabricSubjects } from '@quorate/protocol/private'
-import type { Caller } from '../api/caller.ts'
+import type { ConnectedCaller } from '../api/caller.ts'
 import { ClientRequests } from '../doors/nats/client-requests.ts'
 import type { DoorContext } from '../doors/nats/door-context.ts'
+import { PacedReads } from '../doors/nats/paced-reads.ts'
+import { overProduceRate, PacedSends } from '../doors/nats/paced-sends.ts'
 import { withBase64Headers } from '../doors/nats/plain-codec.ts'
 import {
   errorReply,
@@ -30,21 +33,31 @@ import {
 /** What plain requests share with the connections of the NATS door. */
 export type PlainContext = Pick<
   DoorContext,
+  | 'after'
   | 'api'
   | 'counts'
   | 'guard'
   | 'limits'
   | 'log'
   | 'logins'
+  | 'monotonicMs'
+  | 'quotas'
   | 'requestsInWork'
   | 'shares'
   | 'strangerLog'
+  | 'waitingRoom'
 >
 
 /** The fields of a message in the reply to `receive` that this file uses. */
 interface Received {
   readonly id: string
   readonly ack: string
+}
+
+/** The subjects of a request. */
+interface Addressed {
+  readonly subject: string
+  readonly reply?: string | undefined
 }
 
 const servedVerbs: readonly Verb[] = [
@@ -71,25 +84,37 @@ const overloadedError = new QuorateError(
 )
 /** The reply to a request that exceeds the limit. It is encoded only once, so that refusing a flood stays cheap. */
 const overloaded = errorReply(overloadedError)
+const overRate = errorReply(overProduceRate())
 
 export class PlainRequests {
   /** Every request's subject begins with this, in place of `$Q.1.`. */
   readonly prefix: string
   readonly #bus: Bus
   readonly #context: PlainContext
-  readonly #caller: Caller
+  readonly #caller: ConnectedCaller
   readonly #requests: ClientRequests
+  readonly #sends: PacedSends
   /** The number and size of the requests that wait for the user's share of the node's time. */
   readonly #waiting = { count: 0, bytes: 0 }
 
-  constructor(bus: Bus, subjects: FabricSubjects, context: PlainContext, caller: Caller) {
+  constructor(bus: Bus, subjects: FabricSubjects, context: PlainContext, caller: ConnectedCaller) {
     this.prefix = subjects.prefix + apiPrefix.slice(apiPrefix.indexOf('.'))
     this.#bus = bus
     this.#context = context
     this.#caller = caller
     const api: WireHandler = (request) =>
       context.api({ ...request, headers: withoutRequestInfo(request.headers) })
-    this.#requests = new ClientRequests({ ...context, api }, caller, () => {})
+    const reads = new PacedReads(context, caller, () => {})
+    this.#requests = new ClientRequests({ ...context, api }, caller, reads, () => {})
+    this.#sends = new PacedSends(context, caller, {
+      serve: (request) => this.#attempt(request, () => this.#serve(request)),
+      refuse: (request, error) =>
+        this.#attempt(request, () => this.#answer(request, errorReply(error))),
+      isBlocked: () => false,
+      madeRoom: () => {},
+      attempt: (run) => context.shares.measure(run),
+    })
+    caller.whenClosed(() => this.#sends.clear())
   }
 
   /** The number of requests that have not been answered yet. */
@@ -122,7 +147,7 @@ export class PlainRequests {
     })
   }
 
-  #attempt({ subject }: BusMessage, run: () => void): void {
+  #attempt({ subject }: Addressed, run: () => void): void {
     try {
       run()
     } catch (error) {
@@ -149,6 +174,23 @@ export class PlainRequests {
       this.#answer(message, errorReply(refusal))
       return
     }
+    const request: NatsMessage = {
+      subject,
+      ...(reply !== undefined && { reply }),
+      ...(headers && { headers }),
+      payload: chunksOf(payload),
+    }
+    if (this.#sends.admits(request)) this.#serve(request)
+    else if (!this.#sends.isFull && !this.#caller.closed) this.#sends.add(request)
+    else {
+      this.#context.counts.requestsOverloaded += 1
+      this.#answer(message, overRate)
+    }
+  }
+
+  #serve(message: NatsMessage): void {
+    const { subject, reply, headers, payload } = message
+    const verb = parseApiSubject(subject)?.verb
     const isStillAllowed = this.#watchRights()
     const respond = (answer: WireReply): void => {
       const isBatch = verb === 'receive' && answer.headers?.[headerNames.error] === undefined
@@ -157,7 +199,7 @@ export class PlainRequests {
       else if (isStillAllowed()) this.#deliver(message, answer, verb === 'next')
       else this.#answer(message, errorReply(lostRight()))
     }
-    const request = { subject, reply, headers, payload: chunksOf(payload) }
+    const request = { subject, reply, headers, payload }
     const otherBytes = headers?.byteLength ?? 0
     this.#requests.take(request, { hasShortTimeout: true, otherBytes }, respond)
   }
@@ -184,7 +226,7 @@ export class PlainRequests {
   }
 
   /** Sends a reply that has no record. */
-  #answer(request: BusMessage, answer: WireReply): void {
+  #answer(request: Addressed, answer: WireReply): void {
     if (request.reply !== undefined) {
       const excess = this.#publish(request.reply, answer)
       if (excess !== undefined) this.#publish(request.reply, tooLarge(`the reply ${excess}`))
@@ -198,7 +240,7 @@ export class PlainRequests {
    * retried and finally becomes a dead letter with this reason. A record that was given back would instead be the
    * first one again for every following `next`.
    */
-  #deliver({ reply }: BusMessage, record: WireReply, isNewLease: boolean): void {
+  #deliver({ reply }: Addressed, record: WireReply, isNewLease: boolean): void {
     if (reply === undefined) return
     const { headers = {}, payload } = withBase64Headers(record, serverHeaders)
     const { [nextHeaders.ack]: subject = '', [nextHeaders.offset]: offset } = headers
@@ -217,7 +259,7 @@ export class PlainRequests {
    * Sends the reply to `receive`, whose handler has checked the rights again. The handler keeps a batch within the
    * caller's `replyBytesMax`, unless its only message is too large. That message fails its attempt, as with `next`.
    */
-  #deliverBatch({ reply }: BusMessage, batch: WireReply): void {
+  #deliverBatch({ reply }: Addressed, batch: WireReply): void {
     if (reply === undefined) return
     const body = jsonBody(batch.payload)
     const received = body['messages'] as readonly Received[]
@@ -251,8 +293,9 @@ export class PlainRequests {
     return undefined
   }
 
-  #logFailure({ subject }: BusMessage, reason: string | undefined): void {
-    const fields = { subject: subject.slice(0, 300), reason: reason?.slice(0, 300) }
+  #logFailure({ subject }: Addressed, reason: string | undefined): void {
+    const sent = subject.startsWith(apiPrefix) ? this.#onFabric(subject) : subject
+    const fields = { subject: sent.slice(0, 300), reason: reason?.slice(0, 300) }
     this.#context.strangerLog.warn('fabric.request-failed', fields)
   }
 }

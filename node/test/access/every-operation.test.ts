@@ -413,6 +413,7 @@ const table: Record<SubjectVerb, Cases> = {
       isChange,
     },
   ],
+  'user-top': [asks(['monitor'], 'user-top')],
   'user-list': [
     asks(['admin'], 'user-list'),
     { needs: ['admin'], run: (by) => by.code('user-list', { name: rig.as(['metrics']).name }) },

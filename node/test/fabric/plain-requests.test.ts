@@ -7,10 +7,12 @@ import { afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { Audit } from '../../src/access/audit.ts'
 import { Guard } from '../../src/access/guard.ts'
 import { Logins } from '../../src/access/logins.ts'
+import { Quotas } from '../../src/access/quotas.ts'
 import { CurrentAccess, openTable } from '../../src/access/table.ts'
 import { ConnectedCaller } from '../../src/api/caller.ts'
 import { zeroCounts } from '../../src/doors/nats/door-context.ts'
 import { defaultNatsDoorLimits, type NatsDoorLimits } from '../../src/doors/nats/limits.ts'
+import { WaitingRoom } from '../../src/doors/nats/waiting-room.ts'
 import type { WireRequest } from '../../src/doors/nats/wire.ts'
 import { PlainRequests } from '../../src/fabric/plain-requests.ts'
 import { silentLog } from '../../src/observe/log.ts'
@@ -282,6 +284,10 @@ describe('the limits on requests in progress', () => {
       log: silentLog,
       logins: new Logins({ guard, host, nonce: () => '' }),
       shares: new TimeShares(host),
+      quotas: new Quotas(guard.current, host),
+      waitingRoom: new WaitingRoom(0),
+      monotonicMs: () => host.monotonicMs(),
+      after: (delayMs: number, run: () => void) => void host.setTimer(run, delayMs),
       requestsInWork: { count: 0, bytes: 0 },
       strangerLog: silentLog,
     }

@@ -66,6 +66,8 @@ export interface NatsParserLimits {
   readonly maxPayloadBytes: number
   /** The maximum length of one control line, without its line ending. */
   readonly maxControlLineBytes: number
+  /** A higher limit for a CONNECT, which may carry a long token. */
+  readonly maxConnectLineBytes?: number | undefined
 }
 
 const lineFeed = 0x0a
@@ -126,7 +128,7 @@ export class NatsParser {
 
   /** Changes the maximum payload size for the messages that follow. An event handler may call it. */
   setPayloadLimit(maxPayloadBytes: number): void {
-    this.#limits = { maxPayloadBytes, maxControlLineBytes: this.#limits.maxControlLineBytes }
+    this.#limits = { ...this.#limits, maxPayloadBytes }
   }
 
   /** Stops events until `resume`, even for bytes already pushed. An event handler may call it. */
@@ -165,13 +167,18 @@ export class NatsParser {
 
   /** Buffers part of a line. One byte over the limit is allowed, because it may be the final CR. */
   #keep(chunk: Uint8Array, start: number, end: number): boolean {
-    const { maxControlLineBytes } = this.#limits
+    const { maxControlLineBytes, maxConnectLineBytes = maxControlLineBytes } = this.#limits
     const length = this.#partialLength + end - start
-    if (length > maxControlLineBytes + 1) {
+    if (length > maxConnectLineBytes + 1) {
       this.#failLineTooLong()
       return false
     }
-    this.#partial ??= new Uint8Array(maxControlLineBytes + 1)
+    if (this.#partial === undefined || length > this.#partial.length) {
+      const isLong = length > maxControlLineBytes + 1
+      const grown = new Uint8Array((isLong ? maxConnectLineBytes : maxControlLineBytes) + 1)
+      if (this.#partial !== undefined) grown.set(this.#partial)
+      this.#partial = grown
+    }
     this.#partial.set(chunk.subarray(start, end), this.#partialLength)
     this.#partialLength = length
     return true
@@ -179,7 +186,7 @@ export class NatsParser {
 
   #parseLine(bytes: Uint8Array, start: number, lineEnd: number): void {
     const end = lineEnd > start && bytes[lineEnd - 1] === carriageReturn ? lineEnd - 1 : lineEnd
-    if (end - start > this.#limits.maxControlLineBytes) {
+    if (end - start > this.#limits.maxControlLineBytes && !this.#isLongConnect(bytes, start, end)) {
       this.#failLineTooLong()
       return
     }
@@ -198,6 +205,11 @@ export class NatsParser {
     // What a client sends in place of an operation may be a secret, unless it is as short as an operation.
     const isShown = this.#server === undefined || /^[+-]?[A-Za-z]{1,8}$/.test(word)
     this.#fail('unknown-operation', isShown ? word : 'a line without an operation')
+  }
+
+  #isLongConnect(bytes: Uint8Array, start: number, end: number): boolean {
+    const { maxConnectLineBytes = 0 } = this.#limits
+    return end - start <= maxConnectLineBytes && this.#line.parse(bytes, start, end) === 'connect'
   }
 
   /** Handles an operation from a client. Returns false if clients are not allowed to send it. */

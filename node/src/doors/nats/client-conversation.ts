@@ -1,6 +1,7 @@
 // Serves one client's publishes, subscriptions and API requests. It decides whether a PUB is an API request
 // (client-requests.ts), a core NATS message (core-messaging/router.ts) or refused. It also ends subscriptions,
-// applies backpressure, and detects slow consumers. connection.ts does the parsing.
+// applies backpressure, and detects slow consumers. connection.ts does the parsing. paced-sends.ts and paced-reads.ts
+// enforce the user's rates.
 
 import {
   apiSubject,
@@ -20,6 +21,7 @@ import {
   noResponders,
   type Publisher,
 } from '../../core-messaging/subscription.ts'
+import { sizeLevel } from '../../limits/level.ts'
 import type { NetworkLink } from '../../mesh/network.ts'
 import { invariant } from '../../observe/invariants.ts'
 import type { Steps } from '../../scheduling/steps.ts'
@@ -29,6 +31,9 @@ import { defaultConnectOptions, type NatsConnectOptions } from './connect-option
 import type { DoorContext } from './door-context.ts'
 import { FanOutQueue } from './fan-out-queue.ts'
 import { LargeRequest } from './large-request.ts'
+import { PacedReads } from './paced-reads.ts'
+import { PacedSends } from './paced-sends.ts'
+import { QuotaNotices } from './quota-notices.ts'
 import { inboxPrefix, SubjectRights } from './subject-rights.ts'
 import { userInfo, userInfoSubject } from './user-info.ts'
 import { errorReply, jsonReply, replyMessage, type WireReply } from './wire.ts'
@@ -40,6 +45,12 @@ export interface ConversationEvents {
   tooSlow(): void
   /** Called when a message that was blocked by backpressure may be published again. */
   tryAgain(): void
+  /** Called when input that was held back for the produce rate may be parsed again. */
+  madeRoom(): void
+  /** Sends an INFO with these additional fields. */
+  tell(fields: Readonly<Record<string, unknown>>): void
+  /** Calls `run`, and closes the connection if it throws. */
+  attempt(run: () => void): void
 }
 
 /**
@@ -49,6 +60,8 @@ export interface ConversationEvents {
 const ownClientName = 'quorate-client'
 /** What a delivery that waits for its turn counts towards the client's backlog, in addition to its message. */
 const waitingBytes = 32
+/** A released client repeats a write after 5 s without an answer, so it is refused at the first sweep after this wait. */
+const releasedWaitMs = 3000
 const meshPrefix = '$Q.mesh.'
 const spaceOrControl = /[\s\p{Cc}]/u
 /** Matches subjects that no subscription can match: those with an empty token, whitespace or a control character. */
@@ -74,6 +87,14 @@ export class ClientConversation {
   readonly #fanOut: FanOutQueue
   readonly #writeQueued = (id: string, message: CoreMessage): void => this.#write(id, message)
   readonly #deadline: WriteDeadline
+  readonly #reads: PacedReads
+  /** It is set if the client is a version of quorate's own that understands the notices. */
+  #notices: QuotaNotices | undefined
+  /** True while the node's reply to a request of this client is being delivered. */
+  #isReplying = false
+  /** Whether `sends` was full when it last changed. Other connections must not change this, because nothing would resume the parser. */
+  #areSendsFull = false
+  readonly sends: PacedSends
   readonly largeRequest: LargeRequest
   readonly traffic: ConnectionTraffic = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0 }
   #options: NatsConnectOptions = defaultConnectOptions
@@ -112,7 +133,20 @@ export class ClientConversation {
     // Over a fabric, an empty backlog does not mean that a reply was sent, because the NATS connection has its own queue.
     if (link.overFabric === undefined) this.#caller.hasSentAll = () => this.backlogBytes === 0
     this.#rights = new SubjectRights(context.guard, this.#caller, context.monotonicMs)
-    this.#requests = new ClientRequests(context, this.#caller, () => this.checkFlow())
+    this.#reads = new PacedReads(context, this.#caller, () => this.#notices?.throttled('consume'))
+    this.#requests = new ClientRequests(context, this.#caller, this.#reads, () => this.checkFlow())
+    this.sends = new PacedSends(context, this.#caller, {
+      serve: (message) => this.#serve(message),
+      refuse: ({ reply = '' }, error) => {
+        if (!unheard.test(reply)) this.#reply(replyMessage(reply, errorReply(error)))
+      },
+      isBlocked: () => this.waits,
+      madeRoom: () => {
+        this.#areSendsFull = this.sends.isFull
+        events.madeRoom()
+      },
+      attempt: (run) => events.attempt(run),
+    })
     this.largeRequest = new LargeRequest(context)
     this.#deadline = new WriteDeadline(context.limits.writeDeadlineMs)
     this.#fanOut = new FanOutQueue(context.shares, this.#caller)
@@ -152,6 +186,29 @@ export class ClientConversation {
     return this.#requests.inWork
   }
 
+  get readsInWork(): number {
+    return this.#requests.readsInWork
+  }
+
+  /** True while the connection must not parse further input. */
+  get blocksInput(): boolean {
+    return this.waits || this.#areSendsFull
+  }
+
+  /** True while the client is not read because its user is over the produce rate. */
+  get isHeldForRate(): boolean {
+    return this.#areSendsFull
+  }
+
+  /** Returns the fields of an INFO that concern the user's quota. */
+  quotaFields(): Readonly<Record<string, unknown>> | undefined {
+    return this.#notices?.rateFields(this.#produceRate)
+  }
+
+  get #produceRate(): number {
+    return this.#context.quotas.limitOf(this.#caller, 'produceRate')
+  }
+
   /** True while a message is blocked. The connection must hold back input until `publishWaiting` has routed it. */
   get waits(): boolean {
     return this.#waiting !== undefined
@@ -162,8 +219,16 @@ export class ClientConversation {
     this.#removeAll()
     this.#options = options
     this.#caller.clientLevel = options.quorate_level
+    const isOwn = options.name === ownClientName
+    const isPatient = isOwn && (options.quorate_level ?? 0) >= sizeLevel
+    this.sends.resends = isOwn
+    this.#reads.isPatient = isPatient
+    this.#notices =
+      isPatient && this.#caller.login !== undefined
+        ? new QuotaNotices(this.#context.monotonicMs, (fields) => this.#events.tell(fields))
+        : undefined
     this.#publisher = this.#asPublisher()
-    this.#ok()
+    this.acknowledge()
   }
 
   publish(message: NatsMessage): void {
@@ -183,8 +248,23 @@ export class ClientConversation {
       this.#refuse('Publish', violation.subject, violation.text)
       return
     }
-    this.#ok()
-    if (isReserved(subject)) this.#ask(message, isDiscarded)
+    this.acknowledge()
+    if (isDiscarded) this.#ask(message, true)
+    else if (this.sends.admits(message)) this.#serve(message)
+    else {
+      this.sends.add(message)
+      this.#notices?.throttled('produce')
+      this.#sendsGrew()
+    }
+  }
+
+  #sendsGrew(): void {
+    this.#areSendsFull = this.sends.isFull
+    this.checkFlow()
+  }
+
+  #serve(message: NatsMessage): void {
+    if (isReserved(message.subject)) this.#ask(message, false)
     else this.#publishCore(message)
   }
 
@@ -212,6 +292,7 @@ export class ClientConversation {
     this.#waiting = undefined
     if (insists) this.#publisher = { ...this.#publisher, hold: undefined, tryAgain: undefined }
     this.#route(message)
+    this.sends.resume()
     this.checkFlow()
   }
 
@@ -239,7 +320,7 @@ export class ClientConversation {
       else router.subscribe(subscription)
       this.#subscribed ||= !isReserved(pattern)
     }
-    this.#ok()
+    this.acknowledge()
   }
 
   unsubscribe(id: string, max: number | undefined): void {
@@ -248,11 +329,17 @@ export class ClientConversation {
       if (max === undefined || max <= subscription.delivered) this.#remove(subscription)
       else subscription.deliveriesMax = max
     }
-    this.#ok()
+    this.acknowledge()
+  }
+
+  /** Calls `pong` once the client's earlier publishes have been routed and its subscriptions are known. */
+  ping(pong: () => void): void {
+    this.sends.afterPublishes(() => this.#whenKnown(pong))
+    if (this.sends.size > 0) this.#sendsGrew()
   }
 
   /** Calls `pong` once the connected nodes know this client's subscriptions, or after a short timeout. */
-  whenKnown(pong: () => void): void {
+  #whenKnown(pong: () => void): void {
     // A client relies on having received all earlier messages when it gets the answer.
     const answer = (): void => (this.#fanOut.isEmpty ? pong() : this.#fanOut.add(pong, 0))
     if (!this.#subscribed && this.#pingsWaiting === 0) {
@@ -269,7 +356,7 @@ export class ClientConversation {
 
   /**
    * Pauses or resumes reading from the client. Reading pauses while the router applies backpressure, while input waits for
-   * its turn, while too many of the client's requests are unanswered, or while too much data is queued for the client.
+   * its turn or for the produce rate, while too many of the client's requests are unanswered, or while too much data is queued for the client.
    */
   checkFlow(): void {
     const { limits } = this.#context
@@ -280,7 +367,7 @@ export class ClientConversation {
       this.waits ||
       this.#requests.isFull(share) ||
       this.#link.backlogBytes >= (limits.backlogBytesMax / 2) * share
-    const pause = this.#isFull || this.awaitsTurn
+    const pause = this.#isFull || this.awaitsTurn || this.#areSendsFull
     if (pause === this.#paused || !this.#open) return
     this.#paused = pause
     if (pause) this.#link.pause()
@@ -292,8 +379,21 @@ export class ClientConversation {
     if (this.#deadline.isOver(this.#link.backlogBytes, nowMs)) this.endSlow()
   }
 
+  /** Keeps quorate's own client from timing out while its requests wait for a rate. Called about once a second. */
+  checkQuota(): void {
+    const notices = this.#notices
+    if (notices === undefined) {
+      if (this.sends.resends) this.sends.refuseAfter(releasedWaitMs)
+      return
+    }
+    if (this.sends.size > 0) notices.throttled('produce')
+    if (this.#reads.isWaiting) notices.throttled('consume')
+    notices.sweep(this.#produceRate)
+  }
+
   close(): void {
     this.#open = false
+    this.sends.clear()
     this.largeRequest.end()
     this.#fanOut.clear()
     this.#removeAll()
@@ -332,9 +432,7 @@ export class ClientConversation {
         if (reply === undefined) return
         const answered = replyMessage(reply, this.#withinBacklog(subject, answer))
         // This reply may borrow memory, which is protected only until this connection has sent it.
-        if (subject === backupRecentSubject)
-          this.#context.router.publishTo(this.#clientId, answered)
-        else this.#reply(answered)
+        this.#reply(answered, subject === backupRecentSubject)
       },
     )
   }
@@ -369,11 +467,13 @@ export class ClientConversation {
    * it. On a locked node it goes only to this connection, because it may contain records that others must not read.
    * A reply above `max_payload` also goes only to this connection, because other clients would disconnect on it.
    */
-  #reply(message: CoreMessage): void {
+  #reply(message: CoreMessage, isPrivate = false): void {
     const { router } = this.#context
     const isLarge = message.payload.byteLength > maxPayloadBytes
-    if (this.#rights.areEnforced || isLarge) router.publishTo(this.#clientId, message)
+    this.#isReplying = true
+    if (this.#rights.areEnforced || isLarge || isPrivate) router.publishTo(this.#clientId, message)
     else router.publish(message)
+    this.#isReplying = false
   }
 
   #route(message: CoreMessage): void {
@@ -398,10 +498,13 @@ export class ClientConversation {
     if (!this.#isStillAllowed(subscription)) return
     subscription.delivered += 1
     if (subscription.delivered >= subscription.deliveriesMax) this.#remove(subscription)
-    if (isWide || !this.#fanOut.isEmpty) {
-      const bytes = message.payload.byteLength + (message.headers?.byteLength ?? 0) + waitingBytes
-      this.#fanOut.addDelivery(this.#writeQueued, subscription.id, message, bytes)
-    } else this.#write(subscription.id, message)
+    const bytes = message.payload.byteLength + (message.headers?.byteLength ?? 0)
+    // A core message cannot be slowed without losing it, so it is counted but does not use up the consume rate.
+    if (this.#caller.login !== undefined && !this.#isReplying && !isReserved(message.subject))
+      this.#context.quotas.count(this.#caller, 'consume', bytes)
+    if (isWide || !this.#fanOut.isEmpty)
+      this.#fanOut.addDelivery(this.#writeQueued, subscription.id, message, bytes + waitingBytes)
+    else this.#write(subscription.id, message)
     if (this.backlogBytes > this.#context.limits.backlogBytesMax) this.endSlow()
   }
 
@@ -503,7 +606,8 @@ export class ClientConversation {
     this.#link.write(natsWriter.error(`Permissions Violation for ${operation} ${text}`))
   }
 
-  #ok(): void {
+  /** Sends `+OK` to a client that has asked for it. */
+  acknowledge(): void {
     if (this.#options.verbose) this.#link.write(natsWriter.ok())
   }
 }

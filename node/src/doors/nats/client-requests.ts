@@ -5,9 +5,11 @@
 import { decodeHeaders, parseApiSubject, QuorateError } from '@quorate/protocol'
 import { operationOf } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
+import { meteredOperations } from '../../api/metered-operations.ts'
 import type { CoreMessage } from '../../core-messaging/subscription.ts'
 import type { DoorContext } from './door-context.ts'
 import { receivableReply } from './older-clients.ts'
+import type { PacedReads } from './paced-reads.ts'
 import {
   errorReply,
   type ReadonlyHeaders,
@@ -30,12 +32,15 @@ interface RequestOptions {
 export class ClientRequests {
   readonly #context: Context
   readonly #caller: Caller
+  readonly #reads: PacedReads
   readonly #changed: () => void
   #count = 0
   #bytes = 0
+  #readCount = 0
 
   /** `changed` is called whenever a request has been accepted or answered. */
-  constructor(context: Context, caller: Caller, changed: () => void) {
+  constructor(context: Context, caller: Caller, reads: PacedReads, changed: () => void) {
+    this.#reads = reads
     this.#context = context
     this.#caller = caller
     this.#changed = changed
@@ -44,6 +49,11 @@ export class ClientRequests {
   /** The number of requests that have not been answered yet. */
   get inWork(): number {
     return this.#count
+  }
+
+  /** The number of unanswered requests of a logged-in client that read records. Most of them are long polls. */
+  get readsInWork(): number {
+    return this.#readCount
   }
 
   /** Returns true if the count or size of this client's requests in flight has reached `share` times its limit. */
@@ -84,7 +94,9 @@ export class ClientRequests {
       return
     }
     counts.requests += 1
-    const call = { subject, headers: decoded, payload, caller: this.#caller, hasShortTimeout }
+    const caller = this.#caller
+    const reads = caller.login && this.#reads
+    const call = { subject, headers: decoded, payload, caller, hasShortTimeout, reads }
     this.#serve(call, otherBytes, respond)
   }
 
@@ -92,6 +104,11 @@ export class ClientRequests {
     const { api, log, requestsInWork } = this.#context
     const { subject } = call
     const { byteLength } = call.payload
+    const verb = call.reads && parseApiSubject(subject)?.verb
+    const metering = verb && meteredOperations[verb]
+    const isCharged = verb !== undefined && metering?.direction === 'consume'
+    const readCount = isCharged && metering.mayWait ? 1 : 0
+    this.#readCount += readCount
     requestsInWork.count += 1
     requestsInWork.bytes += byteLength
     this.#count += 1
@@ -102,7 +119,10 @@ export class ClientRequests {
       requestsInWork.bytes -= byteLength
       this.#count -= 1
       this.#bytes -= byteLength + otherBytes
-      respond(receivableReply(answer, this.#caller))
+      this.#readCount -= readCount
+      const reply = receivableReply(answer, this.#caller)
+      if (isCharged) this.#reads.replied(verb, reply.payload.byteLength)
+      respond(reply)
       this.#changed()
     }
     serveWire(call, api, answered, (error) => log.error('door.handler-failed', { subject, error }))

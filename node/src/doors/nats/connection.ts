@@ -5,16 +5,18 @@
 
 import { type NatsMessage, NatsParser, natsWriter, type ProtocolErrorKind } from '@quorate/protocol'
 import { maxLargeFrameBytes } from '@quorate/protocol/private'
+import { tokenLengthMax } from '../../access/external-identity.ts'
 import type { Authentication } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
 import type { AcceptedPeer } from '../../mesh/inbox.ts'
 import type { LinkHandlers, NetworkLink, TlsSession } from '../../mesh/network.ts'
 import { invariant } from '../../observe/invariants.ts'
 import { ClientConversation } from './client-conversation.ts'
-import { connectRefusal, readConnectOptions } from './connect-options.ts'
+import { authorizationViolation, connectRefusal, readConnectOptions } from './connect-options.ts'
 import type { DoorContext, EndReason } from './door-context.ts'
 import { type ConnectFields, Entrance } from './entrance.ts'
-import { afterLastAnswer, awaitsLastAnswer } from './last-answer.ts'
+import { accessChangeMs, afterLastAnswer, awaitsLastAnswer } from './last-answer.ts'
+import { issuedTokenOf, Relogin } from './relogin.ts'
 import { globalAccount } from './user-info.ts'
 
 /**
@@ -48,6 +50,9 @@ const errorTexts: Readonly<Record<ProtocolErrorKind, string | undefined>> = {
 
 /** A connection counts as receiving for this long after its last byte. */
 const receivingMs = 1000
+/** A login that expires within this time gets a timer, because the next sweep could come too late. */
+const expiresSoonMs = 2000
+const tooManyConnections = 'maximum connections exceeded'
 
 export class NatsConnection implements LinkHandlers {
   readonly #context: DoorContext
@@ -60,6 +65,10 @@ export class NatsConnection implements LinkHandlers {
   #state: State = { kind: 'entering' }
   /** The client's login. It is undefined again once the login has ended. */
   #authentication: Authentication | undefined
+  /** It is set once the client has sent a new token. */
+  #relogin: Relogin | undefined
+  /** Removes the connection from the count of its user's connections. */
+  #disconnect: (() => void) | undefined
   /** The subject of the client's latest publish or request. */
   #lastSubject = ''
   #heardMs: number
@@ -129,7 +138,8 @@ export class NatsConnection implements LinkHandlers {
 
   #finishClosing(): void {
     this.#attempt(() => this.#goOn(true))
-    if (this.conversation?.awaitsTurn || this.#peerAwaitsTurn) return
+    const { conversation } = this
+    if (conversation?.awaitsTurn || this.#peerAwaitsTurn || conversation?.sends.lingers()) return
     this.#leave({ kind: 'closed' })
     this.#entrance.release()
     this.#gone(this)
@@ -150,16 +160,43 @@ export class NatsConnection implements LinkHandlers {
       const lacksLogin = conversation === undefined ? isFromOpenNode : this.isAnonymous
       if (lacksLogin && this.#context.guard.isLocked) close()
     } else if (conversation !== undefined && !this.#context.logins.isStillValid(authentication)) {
-      this.#authentication = undefined
-      this.#parser.close()
+      this.#endLogin()
       if (!awaitsLastAnswer(authentication.user, conversation, this.#lastSubject)) close()
-      else afterLastAnswer(this.#context, conversation, close)
-    }
+      else afterLastAnswer(this.#context, conversation, accessChangeMs, close)
+    } else this.#checkExpiry()
+  }
+
+  #endLogin(): void {
+    this.#authentication = undefined
+    this.#relogin?.cancel()
+    this.#parser.close()
+  }
+
+  /** Ends the client's login, and closes the connection once the requests in progress are answered. */
+  #dismiss(reason: EndReason, text: string | undefined): void {
+    const { conversation } = this
+    if (conversation === undefined || this.#authentication === undefined) return
+    this.#endLogin()
+    const { closeDeadlineMs } = this.#context.limits
+    afterLastAnswer(this.#context, conversation, closeDeadlineMs, () => this.end(reason, text))
+  }
+
+  #checkExpiry(): void {
+    const authentication = this.#authentication
+    if (authentication !== undefined && this.#context.logins.remainingMs(authentication) <= 0)
+      this.#dismiss('login-expired', 'User Authentication Expired')
+  }
+
+  #watchExpiry(): void {
+    if (this.#authentication === undefined) return
+    const remainingMs = this.#context.logins.remainingMs(this.#authentication)
+    if (remainingMs < expiresSoonMs) this.#context.after(remainingMs + 1, () => this.review())
   }
 
   /** Enforces the connection's deadlines and sends keep-alive PINGs. Called about once a second. */
   sweep(nowMs: number): void {
     this.#attempt(() => this.#sweep(nowMs))
+    if (this.#isLinkClosed) this.#finishClosing()
   }
 
   #sweep(nowMs: number): void {
@@ -178,6 +215,11 @@ export class NatsConnection implements LinkHandlers {
       state.conversation.checkFlow()
       state.conversation.checkDeadline(nowMs)
       if (state.conversation.largeRequest.isOverdue(nowMs)) this.end('stale', 'Stale Connection')
+      state.conversation.checkQuota()
+      this.#relogin?.retry()
+      this.#watchExpiry()
+      // The client's answer to a PING could not be read.
+      if (state.conversation.isHeldForRate) return
     }
     if (state.kind === 'peer') this.#reassurePeer(nowMs)
     const intervalMs = state.kind === 'peer' ? limits.peerPingIntervalMs : limits.pingIntervalMs
@@ -255,6 +297,7 @@ export class NatsConnection implements LinkHandlers {
   #read(chunk: Uint8Array): void {
     // No event announces a change of the cluster secret, so an owner's login is checked before each input.
     if (this.#authentication?.owner !== undefined) this.#review()
+    else this.#checkExpiry()
     if (this.#state.kind === 'entering') this.#entrance.read(chunk)
     else {
       this.#pauseIfSpent()
@@ -278,7 +321,7 @@ export class NatsConnection implements LinkHandlers {
     shares.run(conversation.caller, () => {
       conversation.awaitsTurn = false
       this.#attempt(() => {
-        if (!conversation.waits) this.#parser.resume()
+        if (!conversation.blocksInput) this.#parser.resume()
         conversation.checkFlow()
       })
       if (this.#isLinkClosed) this.#finishClosing()
@@ -305,6 +348,7 @@ export class NatsConnection implements LinkHandlers {
       <Args extends unknown[]>(serve: (...args: Args) => void) =>
       (...args: Args): void => {
         serve(...args)
+        if (this.conversation?.blocksInput) this.#parser.pause()
         this.#pauseIfSpent()
       }
     const events = {
@@ -322,13 +366,20 @@ export class NatsConnection implements LinkHandlers {
       pong: () => {},
       protocolError: (kind: ProtocolErrorKind, text: string) => this.#protocolError(kind, text),
     }
-    return new NatsParser('server', events, this.#context.limits)
+    const { limits, logins } = this.#context
+    const { maxPayloadBytes, maxControlLineBytes } = limits
+    const maxConnectLineBytes = logins.acceptsIssuedTokens
+      ? maxControlLineBytes + tokenLengthMax
+      : undefined
+    const lineLimits = { maxPayloadBytes, maxControlLineBytes, maxConnectLineBytes }
+    return new NatsParser('server', events, lineLimits)
   }
 
   #ping(): void {
     const { conversation } = this
     this.#answeredMs = this.#heardMs
-    if (conversation !== undefined) conversation.whenKnown(() => this.#pong())
+    if (this.#relogin?.holdsPing()) return
+    if (conversation !== undefined) conversation.ping(() => this.#pong())
     else if (this.#entrance.awaitsLogin) this.#entrance.refuse()
     else this.#link.write(natsWriter.pong())
   }
@@ -358,6 +409,7 @@ export class NatsConnection implements LinkHandlers {
       ...(mode === 'open' ? {} : { auth_required: true }),
       ...(this.#entrance.offersTls ? { tls_available: true } : {}),
       ...(isStrict ? { tls_required: true } : {}),
+      ...this.conversation?.quotaFields(),
     }
     this.#link.write(natsWriter.info({ ...this.#context.info, ...own, ...more }))
   }
@@ -370,9 +422,34 @@ export class NatsConnection implements LinkHandlers {
     } else if (isFirst) {
       this.#entrance.logIn(sent)
     } else {
-      // A later CONNECT changes the options, but its credentials are ignored.
-      this.#connectClient(sent)
+      // A later CONNECT either brings a new token, or changes the options. Other credentials are ignored.
+      const token = this.#context.logins.acceptsIssuedTokens ? issuedTokenOf(sent) : undefined
+      if (token === undefined) this.#connectClient(sent)
+      else this.#logInAgain(token)
     }
+  }
+
+  /** Does nothing if the login does not expire, as on an open cluster, which the client cannot know. */
+  #logInAgain(token: string): void {
+    const conversation = this.#client()
+    const authentication = this.#authentication
+    conversation?.acknowledge()
+    if (conversation === undefined || authentication?.expiresMs === undefined) return
+    const origin = { door: 'nats', peer: this.#link.peer } as const
+    this.#relogin ??= new Relogin(this.#context.logins, authentication.login.user, origin, {
+      extended: (next) => {
+        this.#checkExpiry()
+        if (this.#authentication === undefined) return
+        this.#authentication = next
+        conversation.caller.login = next.login
+        this.#watchExpiry()
+      },
+      failed: (isRefused) =>
+        this.#dismiss('login-refused', isRefused ? authorizationViolation : undefined),
+      pong: () => this.#ping(),
+      attempt: (run) => this.#attempt(run),
+    })
+    this.#relogin.present(token)
   }
 
   #admit(authentication: Authentication | undefined, sent: ConnectFields | undefined): void {
@@ -423,7 +500,6 @@ export class NatsConnection implements LinkHandlers {
       if (message.headers === undefined || conversation?.options.headers)
         conversation?.publish(message)
       else this.end('protocol-error')
-      if (conversation?.waits) this.#parser.pause()
     } else if (message.subject.startsWith('$Q.mesh.')) {
       this.#state.peer.frame(message.payload)
     } else {
@@ -436,7 +512,15 @@ export class NatsConnection implements LinkHandlers {
     const { conversation } = this
     if (!conversation?.waits) return
     conversation.publishWaiting(insists)
-    if (!conversation.waits && !conversation.awaitsTurn) this.#parser.resume()
+    this.#resumeInput()
+  }
+
+  #resumeInput(): void {
+    const { conversation } = this
+    if (conversation === undefined) return
+    if (conversation.blocksInput) this.#parser.pause()
+    else if (!conversation.awaitsTurn) this.#parser.resume()
+    conversation.checkFlow()
   }
 
   /**
@@ -467,18 +551,30 @@ export class NatsConnection implements LinkHandlers {
     }
     if (context.clients >= context.limits.clientsMax) {
       this.#log.warn('door.connections-full', { clients: context.clients })
-      this.end('connections-full', 'maximum connections exceeded')
+      this.end('connections-full', tooManyConnections)
+      return undefined
+    }
+    const login = authentication?.login
+    const evict = (): void => this.#dismiss('user-connections-full', tooManyConnections)
+    this.#disconnect = context.quotas.connect({ login }, () => this.#attempt(evict))
+    if (this.#disconnect === undefined) {
+      context.strangerLog.warn('door.connections-full', { user: login?.user })
+      this.end('user-connections-full', tooManyConnections)
       return undefined
     }
     context.clients += 1
     const conversation = new ClientConversation(context, this.#link, this.#clientId, {
       tooSlow: () => this.#drop('slow-consumer'),
       tryAgain: () => this.#attempt(() => this.#goOn()),
+      madeRoom: () => this.#resumeInput(),
+      tell: (fields) => this.tell(fields),
+      attempt: (run) => this.#attempt(run),
     })
-    conversation.caller.login = authentication?.login
+    conversation.caller.login = login
     this.#authentication = authentication
     this.#entrance.release()
     this.#leave({ kind: 'client', conversation })
+    this.#watchExpiry()
     return conversation
   }
 
@@ -516,6 +612,8 @@ export class NatsConnection implements LinkHandlers {
     try {
       if (previous.kind === 'client') {
         this.#context.clients -= 1
+        this.#disconnect?.()
+        this.#relogin?.cancel()
         previous.conversation.close()
       } else if (previous.kind === 'peer') {
         this.#context.peers -= 1

@@ -12,6 +12,7 @@ import type { EventLog } from '../../observe/log.ts'
 import type { FairQueue } from '../../scheduling/fair-queue.ts'
 import type { TimeShares } from '../../scheduling/time-shares.ts'
 import type { NatsDoorLimits } from './limits.ts'
+import type { WaitingRoom } from './waiting-room.ts'
 import type { WireHandler } from './wire.ts'
 
 export function zeroCounts() {
@@ -40,7 +41,11 @@ export function zeroCounts() {
       'login-crowded': 0,
       /** The credential was removed, the user lost a right, or the cluster was locked. */
       'access-changed': 0,
+      /** The token of the login has expired. */
+      'login-expired': 0,
       'connections-full': 0,
+      /** The user has more connections than its quota allows. */
+      'user-connections-full': 0,
       'peer-refused': 0,
       'peer-violation': 0,
       'peer-replaced': 0,
@@ -66,6 +71,7 @@ export interface DoorContext {
   readonly guard: Guard
   readonly logins: Logins
   readonly quotas: Quotas
+  readonly waitingRoom: WaitingRoom
   readonly shares: TimeShares
   /** The connections that are limited because they have not logged in. Each is represented by a way to close it. */
   readonly strangers: FairQueue<() => void>

@@ -60,6 +60,11 @@ export function registerDoorMetrics(metrics: Metrics, door: NatsDoor): void {
       return door.requestsInWork.bytes
     },
   )
+  metrics.gauge(
+    'quorate_door_throttled_bytes',
+    'Bytes of NATS messages that wait because their user is over its produce rate.',
+    () => door.context.waitingRoom.bytes,
+  )
   metrics.counterRead(
     'quorate_door_permission_violations_total',
     'Publishes and subscriptions refused because they used a reserved subject.',

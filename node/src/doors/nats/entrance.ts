@@ -1,9 +1,9 @@
 // Takes a NATS connection from its first byte to its login. It chooses between TLS and a plain connection, limits
-// what a stranger may send, and holds input back while a password is checked. connection.ts serves the connection
+// what a stranger may send, and holds input back while a password or a token is checked. connection.ts serves the connection
 // once it has become a client or a peer.
 
 import type { NatsParser } from '@quorate/protocol'
-import type { Authentication, LoginResult } from '../../access/logins.ts'
+import type { Authentication, LoginResult, Origin } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
 import { type NetworkLink, type TlsSession, tlsHandshakeByte } from '../../mesh/network.ts'
 import { invariant } from '../../observe/invariants.ts'
@@ -17,7 +17,7 @@ export type ConnectFields = Readonly<Record<string, unknown>>
 
 /**
  * In `waiting`, the other side has not yet shown whether it is a client or a node. In `upgrading`, the TLS handshake is
- * awaited or running, and nothing may be written. In `authenticating`, the password of the CONNECT in `sent` is
+ * awaited or running, and nothing may be written. In `authenticating`, the password or token of the CONNECT in `sent` is
  * being checked.
  */
 type Step =
@@ -170,8 +170,8 @@ export class Entrance {
     return kind === 'upgrading' || isAbandoned ? handshakeProblem(error) : undefined
   }
 
-  get #origin(): { readonly door: 'nats'; readonly peer: string } {
-    return { door: 'nats', peer: this.#link.peer }
+  get #origin(): Origin {
+    return { door: 'nats', peer: this.#link.peer, certificate: this.#tls?.clientCertificate }
   }
 
   /** Starts TLS if the first byte asks for it. A strict node parses nothing that arrives in the clear. */

@@ -1,5 +1,5 @@
-// Lets an administrator receive the answer to a request that has ended its own login, such as the removal of
-// its user. If the connection closed at once, the administrator could not learn whether the change was made.
+// Lets a client receive its last answers when its login has ended. If the connection closed at once, a producer whose token
+// has expired could not learn whether its records were stored, nor an administrator whether it has removed its own user.
 
 import { parseApiSubject } from '@quorate/protocol'
 import { isOwnInbox } from '../../access/rights.ts'
@@ -10,7 +10,7 @@ import type { DoorContext } from './door-context.ts'
 /** The requests by which an administrator can end its own login. */
 const accessChanges: readonly unknown[] = ['user-set', 'user-remove', 'default-quota', 'secret']
 /** A change of the access table is answered within 5 s after it has been applied. */
-const answerWithinMs = 6000
+export const accessChangeMs = 6000
 const stepMs = 10
 
 /** Returns true if the client waits for exactly one answer, and its last request may have ended its login. */
@@ -27,20 +27,23 @@ export function awaitsLastAnswer(
 }
 
 /**
- * Ends the client's other subscriptions, and calls `done` when the answer has been sent or is overdue. The caller must
- * not pass any further input to the conversation.
+ * Ends the client's other subscriptions, and calls `done` when the answers have been sent, or after `withinMs`. It does not
+ * wait for reads of records. The caller must not pass any further input to the conversation.
  */
 export function afterLastAnswer(
   context: DoorContext,
   conversation: ClientConversation,
+  withinMs: number,
   done: () => void,
 ): void {
+  conversation.sends.clear()
   for (const { pattern, id } of conversation.subscriptions) {
     if (!isOwnInbox(pattern)) conversation.unsubscribe(id, undefined)
   }
-  const untilMs = context.monotonicMs() + answerWithinMs
+  const untilMs = context.monotonicMs() + withinMs
   const poll = (): void => {
-    if (conversation.requestsInWork === 0 || context.monotonicMs() >= untilMs) done()
+    const isAnswered = conversation.requestsInWork === conversation.readsInWork
+    if (isAnswered || context.monotonicMs() >= untilMs) done()
     else context.after(stepMs, poll)
   }
   poll()

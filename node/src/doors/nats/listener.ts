@@ -31,6 +31,7 @@ import { NatsConnection } from './connection.ts'
 import { type DoorContext, type DoorCounts, zeroCounts } from './door-context.ts'
 import { defaultNatsDoorLimits, type NatsDoorLimits } from './limits.ts'
 import type { MonitoredDoor } from './monitoring.ts'
+import { WaitingRoom } from './waiting-room.ts'
 import type { WireHandler } from './wire.ts'
 
 export interface NatsDoorOptions {
@@ -121,6 +122,7 @@ export class NatsDoor {
       headers: true,
       max_payload: limits.maxPayloadBytes,
       ...(options.acceptor === undefined ? {} : { [channelsField]: meshChannels }),
+      ...(options.logins?.acceptsIssuedTokens ? { quorate_relogin: true } : {}),
     }
     const { host, log, nonce } = options
     const monotonicMs = (): number => host.monotonicMs()
@@ -137,6 +139,7 @@ export class NatsDoor {
       guard,
       logins: options.logins ?? new Logins({ guard, host, nonce }),
       quotas: options.quotas ?? new Quotas(guard.current, host),
+      waitingRoom: new WaitingRoom(limits.requestBytesMax / 8),
       shares: options.shares ?? new TimeShares(host),
       strangers: new FairQueue(limits.loginsWaitingMax),
       certificate: () => options.certificate?.(),

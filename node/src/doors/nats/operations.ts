@@ -28,7 +28,7 @@ import {
 import { operationOf, type ReplyOf, type RequestOf, validated } from '@quorate/protocol/private'
 import type { PeerInvocation } from '../../api/peers.ts'
 import type { Precheck } from '../../api/precheck.ts'
-import type { Dispatch } from '../../api/request.ts'
+import type { ApiCall, Dispatch } from '../../api/request.ts'
 import { finished, type Steps } from '../../scheduling/steps.ts'
 import type { TimeShares } from '../../scheduling/time-shares.ts'
 import { backupPieceReply, readableChecksReply, readableFetchReply } from './older-clients.ts'
@@ -139,7 +139,7 @@ export function natsAdapter(dispatch: Dispatch, gate?: ClientGate): WireHandler 
       : yield* codec?.decodeInSteps?.(request) ?? decodeJson(verb, request.payload)
     const encode = (reply: ReplyOf<Each>): WireReply =>
       codec?.encodeReply ? codec.encodeReply(reply, request) : jsonReply(reply)
-    dispatch<Each>({
+    const call: ApiCall<Each> = {
       verb,
       topic,
       group,
@@ -154,7 +154,9 @@ export function natsAdapter(dispatch: Dispatch, gate?: ClientGate): WireHandler 
       hasShortTimeout,
       respond: (reply) => request.respond(encode(reply)),
       fail: (error) => request.respond(errorReply(error)),
-    })
+    }
+    if (request.reads === undefined) dispatch(call)
+    else request.reads.serve(call, dispatch)
   }
   return (request) => {
     const { verb, topic = '', group = '', caller } = request

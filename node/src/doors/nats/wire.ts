@@ -17,7 +17,7 @@ import {
 import { utf8Bytes } from '@quorate/protocol/private'
 import type { Caller } from '../../api/caller.ts'
 import { JsonSyntaxError, parseJson } from '../../api/json-steps.ts'
-import { invalidRequest } from '../../api/request.ts'
+import { type ApiCall, type Dispatch, invalidRequest } from '../../api/request.ts'
 import type { CoreMessage } from '../../core-messaging/subscription.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import { isJsonObject } from '../../text/shown-json.ts'
@@ -65,6 +65,10 @@ export interface WireCall {
   readonly caller: Caller
   /** True if the caller has given no deadline but is likely to time out soon, as standard NATS clients do. */
   readonly hasShortTimeout?: boolean
+  /** Set if the caller has logged in. It dispatches the request as the user's consume rate allows. */
+  readonly reads?:
+    | { serve<Each extends Verb>(call: ApiCall<Each>, dispatch: Dispatch): void }
+    | undefined
 }
 
 export function jsonReply(body: unknown, headers?: Readonly<Record<string, string>>): WireReply {

@@ -47,7 +47,9 @@ function* handleNext(context: Context, request: ApiRequest<'next'>): ReplyTask<'
     const { groupId, waitMs } = request.body
     return unwrap(yield* nextHere(context, request, groupId, Math.min(waitMs, limits.plainWaitMs)))
   }
-  const usual = yield* deadlineIn(limits.plainWaitMs)
+  const usual = yield* deadlineIn(
+    Math.max(limits.plainWaitMs - (request.pacing?.waitedMs ?? 0), turnMs),
+  )
   const { group, isNew } = yield* plainGroup(context, request)
   const deadline = isNew && usual.leftMs() < startMs ? yield* deadlineIn(startMs) : usual
   return yield* askInTurn(context, request, group, deadline)

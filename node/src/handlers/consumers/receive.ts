@@ -36,7 +36,8 @@ const leaderGraceMs = 400
 const addedBytes = 192
 
 function* handleReceive(context: Context, request: ApiRequest<'receive'>): ReplyTask<'receive'> {
-  const deadline = yield* deadlineIn(request.body.waitMs ?? limits.plainWaitMs)
+  const { waitMs = limits.plainWaitMs } = request.body
+  const deadline = yield* deadlineIn(Math.max(0, waitMs - (request.pacing?.waitedMs ?? 0)))
   const { group } = yield* plainGroup(context, request)
   const batch = new Batch(context, request, group)
   try {
@@ -113,10 +114,12 @@ class Batch {
 
   /** The first message always counts as fitting, so that a door can fail one that is too large for its caller. */
   #fitsCaller(bytes: number): boolean {
-    const { replyBytesMax } = this.#request.caller
-    if (replyBytesMax === undefined || this.messages.length === 0) return true
+    const { caller, pacing } = this.#request
+    const unlimited = Number.POSITIVE_INFINITY
+    const bytesMax = Math.min(caller.replyBytesMax ?? unlimited, pacing?.replyBytesMax ?? unlimited)
+    if (bytesMax === unlimited || this.messages.length === 0) return true
     const usedBytes = recordsBytesMax - this.#roomBytes
-    return usedBytes + bytes + (this.messages.length + 1) * addedBytes <= replyBytesMax
+    return usedBytes + bytes + (this.messages.length + 1) * addedBytes <= bytesMax
   }
 
   /** Keeps a wait open at every node that is up, until the batch is complete or the time is up. */

@@ -156,6 +156,8 @@ class Session implements Recipient {
   #sequence = -1
   /** When the session expires, on the dispatcher's `awakeMs` clock. */
   #endMs = 0
+  /** True from the moment at which the user's consume rate has held back a record, until the next tick. */
+  #isOverRate = false
 
   constructor(id: string, dispatcher: Dispatcher, mayConsume: MayConsume) {
     this.id = id
@@ -171,7 +173,7 @@ class Session implements Recipient {
     return this.#caller?.closed === false
   }
   get asks(): boolean {
-    return this.#takes.size > 0
+    return this.#takes.size > 0 && !this.#isOverRate
   }
   get answers(): number {
     return this.#takes.answers
@@ -189,7 +191,9 @@ class Session implements Recipient {
   }
 
   makeRoom(byteLength: number): boolean {
-    return this.#takes.makeRoom(byteLength)
+    if (!this.#takes.makeRoom(byteLength)) return false
+    this.#isOverRate = this.#caller?.admitsRecord?.(byteLength) === false
+    return !this.#isOverRate
   }
 
   get takesLarge(): boolean {
@@ -354,6 +358,7 @@ class Session implements Recipient {
 
   /** Answers the `take` requests whose wait is over. Returns false if the session has expired. */
   tick(nowMs: number, awakeMs: number): boolean {
+    this.#isOverRate = false
     this.#takes.endUntil(nowMs)
     return awakeMs < this.#endMs
   }

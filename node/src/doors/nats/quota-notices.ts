@@ -1,0 +1,48 @@
+// Decides what quorate's own client is told about its user's quota. The client needs the produce rate to limit what it
+// has in flight. It also needs to hear every second that its requests wait for a rate, or it would send them again.
+
+import type { Direction } from '../../access/quotas.ts'
+
+/** A wait is reported at once if the client has heard of none for this long, and otherwise with the next sweep. */
+const quietMs = 2000
+
+export class QuotaNotices {
+  readonly #monotonicMs: () => number
+  readonly #tell: (fields: Readonly<Record<string, unknown>>) => void
+  /** The directions in which a request has waited since the last notice. */
+  readonly #throttled = new Set<Direction>()
+  #toldMs = Number.NEGATIVE_INFINITY
+  #toldRate = Number.POSITIVE_INFINITY
+
+  /** `tell` sends an INFO with these fields, and with those of `rateFields`. */
+  constructor(
+    monotonicMs: () => number,
+    tell: (fields: Readonly<Record<string, unknown>>) => void,
+  ) {
+    this.#monotonicMs = monotonicMs
+    this.#tell = tell
+  }
+
+  /** Returns the fields that every INFO has if the user has this produce rate. */
+  rateFields(rate: number): Readonly<Record<string, unknown>> {
+    this.#toldRate = rate
+    return rate === Number.POSITIVE_INFINITY ? {} : { quorate_produce_rate: rate }
+  }
+
+  throttled(direction: Direction): void {
+    this.#throttled.add(direction)
+    if (this.#monotonicMs() - this.#toldMs >= quietMs) this.#send()
+  }
+
+  /** Called about once a second, with the current produce rate. */
+  sweep(rate: number): void {
+    if (this.#throttled.size > 0) this.#send()
+    else if (rate !== this.#toldRate) this.#tell({})
+  }
+
+  #send(): void {
+    this.#toldMs = this.#monotonicMs()
+    this.#tell({ quorate_throttled: [...this.#throttled] })
+    this.#throttled.clear()
+  }
+}
