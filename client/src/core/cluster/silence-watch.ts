@@ -54,7 +54,7 @@ export class SilenceWatch {
       if (request.dueMs <= nowMs) {
         request.dueMs = nowMs + limits.silenceMs
         this.#connections.markSilent(request.address, request.sentMs)
-        for (const { topicId, partition } of request.partitions) {
+        for (const { topicId, partition } of this.#isThrottled(request) ? [] : request.partitions) {
           asked.set(`${topicId}/${partition}`, { topicId, partition, avoid: request.address })
         }
       }
@@ -62,6 +62,12 @@ export class SilenceWatch {
     }
     this.#alarm.at(nextMs)
     this.#ask([...asked.values()])
+  }
+
+  /** Returns true if the request's node has just said that it makes requests wait for the user's quota. */
+  #isThrottled({ address }: WatchedRequest): boolean {
+    const { quotas } = this.#connections
+    return quotas.isSlowing('produce', address) || quotas.isSlowing('consume', address)
   }
 
   #ask(silent: readonly (PartitionName & { readonly avoid: string })[]): void {

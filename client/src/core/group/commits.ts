@@ -144,7 +144,8 @@ export class AckCommits {
     }
     const nowMs = host.monotonicMs()
     commit.beganMs ??= nowMs
-    const untilMs = nowMs + retriedTimeoutMs(limits, records, nowMs - commit.beganMs)
+    const timeoutMs = retriedTimeoutMs(limits, records, nowMs - commit.beganMs)
+    const untilMs = nowMs + this.#parts.line.timeoutWithQuotaMs(timeoutMs, records)
     const request = { records, compression: 'none', untilMs, message } as const
     commit.transaction = new Transaction(this.#parts, request, (error) => this.#ended(lease, error))
     commit.transaction.begin()

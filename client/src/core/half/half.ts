@@ -89,9 +89,9 @@ export class Half {
     options: HoldOptions,
     done: (error?: QuorateError) => void,
   ): void {
-    const { host, placement } = this.#sender
+    const { host, line, placement } = this.#sender
     this.#timeoutMs = Math.min(options.timeoutMs, heldLimits.timeoutMs)
-    const untilMs = host.monotonicMs() + this.#timeoutMs
+    const untilMs = host.monotonicMs() + line.timeoutWithQuotaMs(this.#timeoutMs, records)
     let missing = 0
     const answered = (result: Verdict | QuorateError): void => {
       const error = this.#refusal(result)

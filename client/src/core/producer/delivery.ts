@@ -29,6 +29,7 @@ import type { BundleAnswer } from './bundle.ts'
 import type { ProducerIdentity } from './identity.ts'
 import type { Lane } from './lane.ts'
 import { BatchOutbox } from './outbox.ts'
+import { QuotaWindow } from './quota-window.ts'
 import { RequestGate } from './request-gate.ts'
 
 interface DeliveryOptions {
@@ -51,6 +52,7 @@ export class Delivery {
   readonly #lanes = new Map<Batch, Lane>()
   readonly #former: FormerParts
   readonly #gate: RequestGate
+  readonly #window: QuotaWindow
   #closed = false
 
   constructor(
@@ -68,6 +70,7 @@ export class Delivery {
     this.degraded = new DegradedTopics(host)
     this.#former = { environment, identity, clock, compression: options.compression, listener }
     this.#gate = new RequestGate(host, limits.requestsPerNode, (lane) => listener.wake(lane))
+    this.#window = new QuotaWindow(parts.connections.quotas, (lane) => listener.wake(lane))
   }
 
   /** Sends the batches that these lanes may send now, and requests any missing route, link or producer id. */
@@ -75,10 +78,12 @@ export class Delivery {
     const outbox = new BatchOutbox()
     const { host, limits } = this.#parts.environment
     const nowMs = host.monotonicMs()
-    for (const lane of this.#gate.beginTurn(lanes, nowMs)) this.#collect(lane, nowMs, outbox)
+    for (const lane of this.#window.inOrder(this.#gate.beginTurn(lanes, nowMs)))
+      this.#collect(lane, nowMs, outbox)
     for (const { address, batches } of outbox.requests(limits.writeRequestBytes)) {
       this.#request(address, batches)
     }
+    this.#window.endTurn()
   }
 
   /** Resends all of the lane's unsettled batches, because its partition has a new leader or a new term. */
@@ -126,14 +131,23 @@ export class Delivery {
       this.#wakeAt(lane, lane.retryAtMs, nowMs)
       return
     }
-    const batches = lane.inFlight.filter((batch) => batch.needsSend)
-    if (this.#giveUpOld(lane, batches, nowMs)) return
+    const again = lane.inFlight.filter((batch) => batch.needsSend)
+    if (this.#giveUpOld(lane, again, nowMs)) return
+    const window = this.#window
+    const batches: Batch[] = []
+    for (const batch of again) {
+      if (!window.admits(address, lane)) break
+      window.plan(address, batch.bytes.byteLength)
+      batches.push(batch)
+    }
     const { batchesInFlight } = this.#parts.environment.limits
     while (lane.inFlight.length < batchesInFlight && this.#mayForm(lane, address, nowMs)) {
+      if (!window.admits(address, lane)) break
       const batch = formNext(this.#former, lane, nowMs)
       if (batch === undefined) break
       if (batch === 'nothing') continue
       this.#lanes.set(batch, lane)
+      window.plan(address, batch.bytes.byteLength)
       batches.push(batch)
     }
     outbox.add(address, batches)
@@ -242,13 +256,16 @@ export class Delivery {
     const timeoutMs = isHasty
       ? limits.silenceMs
       : limits.writeTimeoutMs + transferMs(payload.byteLength) + spentMs
+    const { byteLength } = payload
+    this.#window.begin(address, byteLength)
     connections.request(address, writeSubject, payload, timeoutMs, (failure, reply) => {
-      this.#completed(attempt, failure, reply)
+      this.#completed(attempt, byteLength, failure, reply)
     })
   }
 
   #completed(
     attempt: Attempt,
+    byteLength: number,
     failure: RequestFailure | undefined,
     reply: LinkMessage | undefined,
   ): void {
@@ -257,6 +274,7 @@ export class Delivery {
     if (this.#closed) return
     const results = reply === undefined ? undefined : writeResults(reply, batches)
     const isStored = results?.every((each) => each.error === undefined && !each.duplicate) === true
+    this.#window.end(attempt.address, byteLength, results?.[0]?.error === 'QUORATE_OVERLOADED')
     this.#gate.end(attempt, isStored, this.#parts.environment.host.monotonicMs())
     for (let index = 0; index < batches.length; index += 1) {
       const batch = batches[index]!

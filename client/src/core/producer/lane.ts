@@ -56,6 +56,8 @@ export class Lane {
   retired = false
   /** Why the last attempt failed. It is reported as the cause if a deadline is missed. */
   lastError: Error | undefined
+  /** No record of the lane times out before this time, because the user's produce rate has made the lane wait. */
+  sparedUntilMs = 0
   /** When the lane last formed a batch, by the wall clock, which keeps running while the machine sleeps. */
   #usedMs = Number.POSITIVE_INFINITY
 
@@ -68,6 +70,13 @@ export class Lane {
 
   get idle(): boolean {
     return this.inFlight.length === 0 && this.queue.length === 0 && this.open === undefined
+  }
+
+  /** The deadline of the oldest record that is still to be sent, or the largest number if there is none. */
+  get unsentDeadlineMs(): number {
+    const oldest =
+      this.inFlight.find(({ needsSend }) => needsSend) ?? (this.queue[0] ?? this.open)?.entries[0]
+    return oldest?.deadlineMs ?? Number.MAX_VALUE
   }
 
   /** Whether the record would have to wait for the next batch. */

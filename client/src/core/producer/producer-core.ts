@@ -42,6 +42,9 @@ export interface ProducerSettings {
   readonly bufferTimeoutMs?: number
 }
 
+/** While its user has a produce rate, a producer checks this often whether its records wait for that rate. */
+const throttleCheckMs = 1000
+
 export class ProducerCore {
   readonly cancellations: Cancellations
   readonly transactions: TransactionQueue
@@ -55,7 +58,7 @@ export class ProducerCore {
   #woken = new Set<Lane>()
   #turnAsked = false
   readonly #space: BufferSpace
-  /** When a batch was last acknowledged. */
+  /** When a batch was last acknowledged, or was waiting for the user's produce rate. */
   #acknowledgedMs = Number.NEGATIVE_INFINITY
   readonly #deadlines: Alarm
   #closed: QuorateError | undefined
@@ -83,6 +86,7 @@ export class ProducerCore {
       isSendingTo: (to) =>
         this.#waiting.length > 0 || this.#topics.get(to.topic)?.mayHaveFor(to) === true,
       flush: (done) => this.flush(done),
+      bufferedBytes: () => this.#space.usedBytes + this.#waiting.bytes,
     })
     this.#identity = new ProducerIdentity(
       parts.calls,
@@ -307,7 +311,10 @@ export class ProducerCore {
     const nowMs = this.#parts.environment.host.monotonicMs()
     this.#space.take(entry.sizeBytes)
     entry.deadlineMs = nowMs + this.#settings.deliveryTimeoutMs
-    this.#deadlines.at(entry.deadlineMs)
+    const checkMs = this.#parts.connections.quotas.limitsSends
+      ? nowMs + throttleCheckMs
+      : entry.deadlineMs
+    this.#deadlines.at(Math.min(entry.deadlineMs, checkMs))
     this.#place(entry, nowMs)
   }
 
@@ -478,10 +485,29 @@ export class ProducerCore {
     this.#settle(this.#waiting.clear(), error, -1, -1)
   }
 
+  /**
+   * Restarts the delivery timeout of the lanes that wait for nothing but the user's produce rate. A full buffer may need
+   * far longer than that timeout, and the senders then feel backpressure instead of losing their records.
+   */
+  #spareThrottled(nowMs: number): void {
+    const { connections, routing } = this.#parts
+    if (!connections.quotas.isSlowing('produce')) return
+    for (const lane of this.#lanes()) {
+      const address = routing.leader(lane.topicId, lane.partition)?.address
+      if (address === undefined || !connections.quotas.isSlowing('produce', address)) continue
+      const { lastError } = lane
+      const isCrowded = lastError instanceof QuorateError && lastError.code === 'QUORATE_OVERLOADED'
+      if (lane.idle || (lastError !== undefined && !isCrowded)) continue
+      lane.sparedUntilMs = nowMs + this.#settings.deliveryTimeoutMs + throttleCheckMs
+      this.#acknowledgedMs = nowMs
+    }
+  }
+
   /** Fails the records that have missed their deadline, and sets the timer for the next deadline. */
   #expire(): void {
     const { deliveryTimeoutMs } = this.#settings
     const nowMs = this.#parts.environment.host.monotonicMs()
+    this.#spareThrottled(nowMs)
     this.#endWaiting(nowMs)
     for (const topic of this.#topics.values()) {
       const parked = topic.takeParked(nowMs)
@@ -503,7 +529,8 @@ export class ProducerCore {
     }
     let nextMs = Number.POSITIVE_INFINITY
     for (const topic of this.#topics.values()) nextMs = Math.min(nextMs, topic.nextDeadlineMs)
-    this.#deadlines.at(nextMs)
+    const isLimited = this.#parts.connections.quotas.limitsSends && this.#space.usedBytes > 0
+    this.#deadlines.at(isLimited ? Math.min(nextMs, nowMs + throttleCheckMs) : nextMs)
   }
 }
 
@@ -611,6 +638,7 @@ class ProducerTopic {
    */
   takeExpired(nowMs: number): Expired[] {
     return (this.#lanes ?? []).flatMap((lane) => {
+      if (lane.sparedUntilMs > nowMs) return []
       const batches = lane.unsettled.filter((batch) => batch.deadlineMs <= nowMs)
       const late = (gathering: Gathering) => gathering.entries[0]!.deadlineMs <= nowMs
       const gatherings = lane.gatherings.filter(late)
@@ -624,8 +652,10 @@ class ProducerTopic {
   get nextDeadlineMs(): number {
     let nextMs = this.parked.peek()?.deadlineMs ?? Number.POSITIVE_INFINITY
     for (const lane of this.#lanes ?? []) {
-      for (const { deadlineMs } of lane.unsettled) nextMs = Math.min(nextMs, deadlineMs)
-      for (const { entries } of lane.gatherings) nextMs = Math.min(nextMs, entries[0]!.deadlineMs)
+      let laneMs = Number.POSITIVE_INFINITY
+      for (const { deadlineMs } of lane.unsettled) laneMs = Math.min(laneMs, deadlineMs)
+      for (const { entries } of lane.gatherings) laneMs = Math.min(laneMs, entries[0]!.deadlineMs)
+      nextMs = Math.min(nextMs, Math.max(laneMs, lane.sparedUntilMs))
     }
     return nextMs
   }

@@ -19,6 +19,7 @@ import { BufferSpace } from './buffer-space.ts'
 export interface EarlierSends {
   isSendingTo(target: TargetPartition): boolean
   flush(done: () => void): void
+  bufferedBytes(): number
 }
 
 export interface Queued {
@@ -67,9 +68,11 @@ export class TransactionQueue {
   /** Queues a transaction. `done` is called once, possibly before this returns. */
   add(records: readonly TransactionRecord[], timeoutMs: number, done: TransactionDone): Queued {
     const { host, limits } = this.environment
-    const untilMs = host.monotonicMs() + timeoutMs
     let sizeBytes = 0
     for (const record of records) sizeBytes += recordByteLength(record) + limits.recordOverheadBytes
+    const queuedBytes = sizeBytes + this.#space.usedBytes + this.#sends.bufferedBytes()
+    const { quotas } = this.#parts.connections
+    const untilMs = host.monotonicMs() + quotas.transactionTimeoutMs(timeoutMs, queuedBytes)
     const behind = (shares: readonly PartitionShare[], go: () => void): void =>
       this.#behind(queued, shares, go)
     const request = { records, compression: this.#compression, untilMs, behind }

@@ -15,6 +15,7 @@ import {
   maxBatchBytes,
   type PartitionName,
   QuorateError,
+  recordByteLength,
   slowedDetail,
   type TransactOperation,
   type TransactReply,
@@ -29,6 +30,7 @@ import type { CoreParts } from '../cluster/core-parts.ts'
 import { errorOfReply } from '../cluster/reply.ts'
 import type { TopicRoute } from '../cluster/routing.ts'
 import type { WatchedRequest } from '../cluster/silence-watch.ts'
+import type { TransactionRecord } from './shares.ts'
 import { transactLimits } from './transact-limits.ts'
 
 /** A partition, with the topic name that is needed to read its route. */
@@ -94,6 +96,8 @@ export class TransactSender {
   readonly #lanes = new Map<number, Map<number, TransactLane>>()
   #woken = new Set<TransactLane>()
   #serial = 0
+  /** The size of the operations that have not ended. */
+  #openBytes = 0
   #closed: QuorateError | undefined
 
   constructor(parts: CoreParts) {
@@ -124,6 +128,7 @@ export class TransactSender {
       uncertain: false,
       refusal: undefined,
     }
+    this.#openBytes += operationBytes(operation)
     if (this.#closed !== undefined) {
       this.#parts.environment.host.nextTurn(() => this.#end(submission, this.#closed!))
       return submission
@@ -135,8 +140,17 @@ export class TransactSender {
     return submission
   }
 
+  /** Returns the timeout of a transaction with these records, with the time added that the produce rate may need. */
+  timeoutWithQuotaMs(timeoutMs: number, records: readonly TransactionRecord[]): number {
+    const { quotas } = this.#parts.connections
+    if (!quotas.limitsSends) return timeoutMs
+    const bytes = records.reduce((sum, record) => sum + recordByteLength(record), this.#openBytes)
+    return quotas.transactionTimeoutMs(timeoutMs, bytes)
+  }
+
   /** Ends an operation without calling `done`. Returns true if it may have been or may yet be applied. */
   withdraw(submission: Submission): boolean {
+    if (isOpen(submission)) this.#openBytes -= operationBytes(submission.operation)
     submission.done = undefined
     this.#open.delete(submission)
     return submission.uncertain || submission.attempts > 0
