@@ -49,6 +49,8 @@ const adapted = {
   ...podValues('of-nodes'),
   env: { QUORATE_SERVER: 'replaced' },
   kafka: true,
+  clientCa: { secretName: 'clients' },
+  oidc: { issuer: 'https://kubernetes.default.svc', audience: 'quorate', isApiServer: true },
   commonLabels: { team: 7 },
   commonAnnotations: { contact: 'ada' },
   serviceAnnotations: { internal: true },
@@ -125,6 +127,55 @@ describe('the Helm chart', needs('helm'), () => {
       { name: 'QUORATE_HTTP', value: '[::]:8222' },
       { name: 'QUORATE_INSECURE', value: 'true' },
     ])
+  })
+
+  test('gives the nodes the files for logins, and a token of Kubernetes only if that is the issuer', () => {
+    const loginsOf = (values: object) => {
+      const { spec } = ofKind(manifestsIn(render(values)), 'StatefulSet')[0]!.spec.template
+      const { env, volumeMounts } = spec.containers[0]!
+      const variables = env.filter(({ name }) => /OIDC|CLIENT_CA/.test(name))
+      return {
+        variables: Object.fromEntries(variables.map(({ name, value }) => [name, value])),
+        mount: volumeMounts.find(({ name }) => name === 'logins')?.mountPath,
+        volume: spec.volumes.find((volume) => 'projected' in volume),
+      }
+    }
+    const file = (name: string, key: string, path: string) => ({ name, items: [{ key, path }] })
+    expect(loginsOf({ ...usual, oidc: null, clientCa: null })).toEqual({ variables: {} })
+    expect(loginsOf(adapted)).toEqual({
+      variables: {
+        QUORATE_CLIENT_CA: '/logins/client-ca.pem',
+        QUORATE_OIDC_ISSUER: 'https://kubernetes.default.svc',
+        QUORATE_OIDC_AUDIENCE: 'quorate',
+        QUORATE_OIDC_CA: '/logins/issuer-ca.pem',
+        QUORATE_OIDC_TOKEN_FILE: '/logins/token',
+      },
+      mount: '/logins',
+      volume: {
+        name: 'logins',
+        projected: {
+          sources: [
+            { secret: file('clients', 'ca.crt', 'client-ca.pem') },
+            { configMap: file('kube-root-ca.crt', 'ca.crt', 'issuer-ca.pem') },
+            { serviceAccountToken: { path: 'token' } },
+          ],
+        },
+      },
+    })
+    const issuer = 'https://login.example.com'
+    const signIn = { clientId: 'console', scopes: ['email', 'roles'], clientSecretName: 'console' }
+    const company = loginsOf({ ...usual, oidc: { issuer, audience: 'quorate', ...signIn } })
+    expect(company.variables).toEqual({
+      QUORATE_OIDC_ISSUER: issuer,
+      QUORATE_OIDC_AUDIENCE: 'quorate',
+      QUORATE_OIDC_CLIENT_ID: 'console',
+      QUORATE_OIDC_SCOPE: 'email,roles',
+      QUORATE_OIDC_CLIENT_SECRET_FILE: '/logins/client-secret',
+    })
+    expect(company.volume).toMatchObject({
+      projected: { sources: [{ secret: file('console', 'client-secret', 'client-secret') }] },
+    })
+    expect(() => render({ ...usual, oidc: { issuer } })).toThrow('`oidc.audience`')
   })
 
   test('gives the nodes and the backup job their own secrets, volumes, metadata and scheduling', () => {

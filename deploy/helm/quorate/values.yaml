@@ -14,6 +14,27 @@ secure: true
 # If true, the nodes also serve Kafka clients, on port 9092 of both services.
 kafka: false
 
+# Lets clients log in with certificates. See docs/operating/client-certificates.md.
+clientCa:
+  # The Secret whose key `ca.crt` holds the authorities. The nodes get none of its other keys.
+  secretName: ""
+
+# Lets clients log in with the tokens of an OpenID Connect issuer. See docs/operating/single-sign-on.md.
+oidc:
+  # The URL of the issuer, and the audience that its tokens must name. Give both or neither.
+  issuer: ""
+  audience: ""
+  # Set this if the issuer is this Kubernetes cluster's own API server. The nodes then trust that server's authority,
+  # and send it the token of their service account when they ask for its keys.
+  isApiServer: false
+  # For another issuer with a private authority, the Secret whose key `ca.crt` holds that authority.
+  caSecretName: ""
+  # The console's client id at the issuer, and the scopes that its sign-in requests instead of the usual ones.
+  clientId: ""
+  scopes: []
+  # The Secret whose key `client-secret` holds the console's client secret, if the issuer requires one.
+  clientSecretName: ""
+
 # The volume of each node. Kubernetes does not allow changing these values after the installation.
 storage:
   size: 20Gi

@@ -150,6 +150,43 @@ securityContext:
 {{- end }}
 
 {{/*
+The settings for client certificates and the issuer, as a map. It has the nodes' `variables`, and the `sources` of the
+volume with the files that those variables name.
+*/}}
+{{- define "quorate.logins" -}}
+{{- $oidc := .Values.oidc | default dict }}
+{{- if ne (empty $oidc.issuer) (empty $oidc.audience) }}
+{{- fail "set both of the values `oidc.issuer` and `oidc.audience`, or neither" }}
+{{- end }}
+{{- if and $oidc.isApiServer $oidc.caSecretName }}
+{{- fail "set only one of the values `oidc.isApiServer` and `oidc.caSecretName`" }}
+{{- end }}
+{{- $variables := dict }}
+{{- $sources := list }}
+{{- range $name, $value := dict "ISSUER" $oidc.issuer "AUDIENCE" $oidc.audience "CLIENT_ID" $oidc.clientId "SCOPE" (join "," $oidc.scopes) }}
+{{- if $value }}
+{{- $_ := set $variables (print "QUORATE_OIDC_" $name) $value }}
+{{- end }}
+{{- end }}
+{{- range list
+  (dict "variable" "QUORATE_CLIENT_CA" "secret" (.Values.clientCa).secretName "key" "ca.crt" "path" "client-ca.pem")
+  (dict "variable" "QUORATE_OIDC_CA" "secret" $oidc.caSecretName "key" "ca.crt" "path" "issuer-ca.pem")
+  (dict "variable" "QUORATE_OIDC_CLIENT_SECRET_FILE" "secret" $oidc.clientSecretName "key" "client-secret" "path" "client-secret") }}
+{{- if .secret }}
+{{- $_ := set $variables .variable (print "/logins/" .path) }}
+{{- $sources = append $sources (dict "secret" (dict "name" .secret "items" (list (pick . "key" "path")))) }}
+{{- end }}
+{{- end }}
+{{- if $oidc.isApiServer }}
+{{- $_ := set $variables "QUORATE_OIDC_CA" "/logins/issuer-ca.pem" }}
+{{- $_ := set $variables "QUORATE_OIDC_TOKEN_FILE" "/logins/token" }}
+{{- $sources = append $sources (dict "configMap" (dict "name" "kube-root-ca.crt" "items" (list (dict "key" "ca.crt" "path" "issuer-ca.pem")))) }}
+{{- $sources = append $sources (dict "serviceAccountToken" (dict "path" "token")) }}
+{{- end }}
+{{- dict "variables" $variables "sources" $sources | toJson }}
+{{- end }}
+
+{{/*
 The settings that the two containers of a node's pod share. The argument has the chart's context as `root`. If it has
 `restores`, the container also gets what it needs to restore from the bucket.
 */}}
@@ -168,6 +205,8 @@ The settings that the two containers of a node's pod share. The argument has the
 {{- $_ := set $defaults "QUORATE_KAFKA_LISTEN" "0.0.0.0:9092" }}
 {{- $_ := set $defaults "QUORATE_KAFKA_ADVERTISE" (printf "$(POD_NAME).%s:9092" (include "quorate.domain" .)) }}
 {{- end }}
+{{- $logins := include "quorate.logins" . | fromJson }}
+{{- $_ := merge $defaults $logins.variables }}
 {{- if $restores }}
 {{- $_ := merge $defaults (include "quorate.bucketVariables" . | fromYaml) }}
 {{- $_ := set $defaults "RESTORE_URL" .Values.restore.url }}
@@ -194,6 +233,9 @@ volumeMounts:
   - {name: data, mountPath: /data}
   - {name: tmp, mountPath: /tmp}
   - {name: scripts, mountPath: /scripts, readOnly: true}
+  {{- if $logins.sources }}
+  - {name: logins, mountPath: /logins, readOnly: true}
+  {{- end }}
   {{- include "quorate.entries" .Values.extraVolumeMounts | indent 2 }}
 {{- end }}
 {{- end }}

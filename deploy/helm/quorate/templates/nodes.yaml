@@ -85,6 +85,11 @@ spec:
         - name: scripts
           configMap:
             name: {{ .Release.Name }}-scripts
+        {{- with (include "quorate.logins" . | fromJson).sources }}
+        - name: logins
+          projected:
+            sources: {{ toJson . }}
+        {{- end }}
         {{- include "quorate.entries" .Values.extraVolumes | indent 8 }}
   volumeClaimTemplates:
     - metadata:
