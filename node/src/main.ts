@@ -8,7 +8,7 @@ import { BlockList } from 'node:net'
 import { join } from 'node:path'
 import type { Host, Random } from '@quorate/actors'
 import type { ErrorCode, QuorateError } from '@quorate/protocol'
-import { passwordIterations } from './access/verifiers.ts'
+import { hashBytes } from './access/verifiers.ts'
 import { BrokerNode } from './assembly/node.ts'
 import { CertificateFiles } from './config/certificate.io.ts'
 import { addressesOf, checkStrict, type ServerConfig } from './config/config.ts'
@@ -212,16 +212,17 @@ class ServerProcess {
       auditLog: this.#auditLog,
       certificate: this.#tls.certificate,
       tokenVerifier: this.#issuer?.verifier,
+      issuerKeys: this.#issuer?.keys,
       inflater,
       tuneForReplicas,
       levelRaised: this.#remember,
-      hashPassword: (password, salt, done) =>
+      hashPassword: (password, salt, done, { hash, iterations }) =>
         pbkdf2(
           password,
           Buffer.from(salt, 'hex'),
-          passwordIterations,
-          32,
-          'sha256',
+          iterations,
+          hashBytes[hash],
+          hash,
           (_error, salted) => done(salted),
         ),
       memoryBytes: () => process.memoryUsage.rss(),

@@ -7,7 +7,7 @@ import { s } from '@quorate/protocol/private'
 import type { TokenVerifier } from '../access/external-identity.ts'
 import { IssuedTokens } from '../access/issuer/issued-tokens.ts'
 import { IssuerClient, keySetOf } from '../access/issuer/issuer-client.io.ts'
-import { IssuerKeys, type KeySet } from '../access/issuer/issuer-keys.ts'
+import { IssuerKeys, type IssuerKeysStatus, type KeySet } from '../access/issuer/issuer-keys.ts'
 import { IssuerSignIn } from '../access/issuer/sign-in.io.ts'
 import type { SignIn } from '../access/issuer/sign-in.ts'
 import { TokenChecker } from '../access/issuer/token-check.io.ts'
@@ -29,7 +29,7 @@ export interface NodeIssuer {
   readonly verifier: TokenVerifier
   /** It is present if the node has `--oidc-client-id`. */
   readonly signIn: SignIn | undefined
-  readonly keys: Pick<IssuerKeys, 'current' | 'isFailing' | 'startedFetches' | 'failedFetches'>
+  readonly keys: IssuerKeysStatus
 }
 
 export interface IssuerDependencies {

@@ -4,6 +4,8 @@
 import type { Clock, Host, Probe, Random } from '@quorate/actors'
 import type { ErrorCode } from '@quorate/protocol'
 import type { TokenVerifier } from '../access/external-identity.ts'
+import type { IssuerKeysStatus } from '../access/issuer/issuer-keys.ts'
+import type { PasswordDependencies } from '../access/passwords.ts'
 import type { KafkaDoorOptions } from '../doors/kafka/listener.ts'
 import type { WireHandler } from '../doors/nats/wire.ts'
 import type { FabricOptions } from '../fabric/fabric-options.ts'
@@ -34,12 +36,14 @@ export interface NodeEnvironment {
   readonly calendar?: Clock
   readonly random: Random
   /**
-   * Computes PBKDF2 with SHA-256 for a password and a salt in hexadecimal digits, off the event loop. Without it, the
+   * Computes PBKDF2 for a password and a salt in hexadecimal digits, off the event loop. Without it, the
    * node computes the hash synchronously, which suits a simulation.
    */
-  hashPassword?(password: string, salt: string, done: (salted: Uint8Array) => void): void
+  readonly hashPassword?: PasswordDependencies['hashPassword']
   /** Checks the tokens of the issuer that `--oidc-issuer` names. Without it, the node accepts no such token. */
   readonly tokenVerifier?: TokenVerifier | undefined
+  /** Says how the fetching of that issuer's keys goes, for the metrics. */
+  readonly issuerKeys?: IssuerKeysStatus | undefined
   /** Decompresses large batches without blocking. Without it, the node decodes every batch at once. */
   readonly inflater?: Inflater
   /** Sets the V8 flags that suit a node with `count` replicas. The node calls it before it starts new replicas. */

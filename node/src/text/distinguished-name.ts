@@ -86,7 +86,7 @@ function escaped(text: string): string {
     new TextEncoder().encode(character).toHex().replace(/../g, '\\$&')
   return text
     .replace(/[,=+<>#;"\\]|(?<=^ *) | (?= *$)/g, '\\$&')
-    .replace(/[\p{Cc}\p{Zl}\p{Zp}]/gu, hexEscape)
+    .replace(/\p{Cc}|[^\S ]/gu, hexEscape)
 }
 
 /**

@@ -31,6 +31,11 @@ export interface IssuerKeysOptions {
   fetch(done: (result: KeySet | Error) => void): void
 }
 
+export type IssuerKeysStatus = Pick<
+  IssuerKeys,
+  'current' | 'isFailing' | 'startedFetches' | 'failedFetches'
+>
+
 export class IssuerKeys {
   readonly #options: IssuerKeysOptions
   #current: KeySet | undefined
