@@ -139,7 +139,8 @@ function isDeletedUpTo({ machine, deletedBelow = 0 }: Limits, offset: number): b
 
 /**
  * Proposes ending the open segment once its records have expired, so that they can be deleted. In an idle partition the
- * segment would otherwise stay open forever.
+ * segment would otherwise stay open forever. A segment without records ends by `idleMsMax`, because the proposed entry then
+ * finds it older than the topic's segment time.
  */
 function rollIfOld(input: Limits): RetentionDecision {
   const { machine } = input

@@ -7,6 +7,7 @@ import type { AccessTable } from '../../access/table.ts'
 import { type TopicRange, UserTopics } from '../../access/user-topics.ts'
 import type { PeerMethod } from '../../api/peers.ts'
 import { sizeLevel } from '../../limits/level.ts'
+import type { TopicMetadata } from '../../metadata/machine.ts'
 import type { EventLog } from '../../observe/log.ts'
 import { heldBytesOf } from '../../partition/held/held-bytes.ts'
 import type { DiskGauge, DiskMeasurement } from '../../partition/intake/disk-caps.ts'
@@ -48,7 +49,7 @@ export const topicSizesMethod: PeerMethod<object, TopicSizes, Context> = {
   }),
 }
 
-/** The shortest pause between periodic measurements. `tick` is called a little less often than this. */
+/** The shortest pause between periodic measurements. It is a little shorter than the interval of `tick`. */
 const pauseMsMin = 400
 /** The pause grows by 1 ms for this many users, topics and partitions, each counted once for every node. */
 const itemsPerMs = 30
@@ -56,6 +57,14 @@ const itemsPerMs = 30
 const urgentPart = 0.1
 /** A measurement waits this long for the nodes. For a slower node, it uses that node's previous answer. */
 const answerMs = 250
+
+interface TopicIndex {
+  /** The ids of the topics from which the index was built, in the order of the metadata. */
+  readonly builtFrom: readonly number[]
+  readonly topics: UserTopics
+  /** The id for each of `topics.names`. */
+  readonly ids: readonly number[]
+}
 
 export class DiskMeter implements DiskGauge {
   readonly #context: Context
@@ -67,7 +76,7 @@ export class DiskMeter implements DiskGauge {
   /** The users for which `quota.disk-exceeded` is the latest event. */
   readonly #exceeded = new Set<string>()
   #capped: { readonly table: AccessTable | undefined; readonly users: string[] } | undefined
-  #index: { readonly ids: readonly number[]; readonly topics: UserTopics } | undefined
+  #index: TopicIndex | undefined
   /** True from the moment when a measurement is scheduled until it has ended. */
   #isBusy = false
   #isWanted = false
@@ -146,19 +155,13 @@ export class DiskMeter implements DiskGauge {
   *#addUp(): Steps {
     const { diskCaps, guard, metadata } = this.#context
     const topics = metadata().topics()
-    const known = this.#index
-    const isSame =
-      known?.ids.length === topics.length && topics.every(({ id }, at) => id === known.ids[at])
-    const index = isSame
-      ? known
-      : { ids: topics.map(({ id }) => id), topics: new UserTopics(topics.map(({ name }) => name)) }
-    const ids = index.topics.names.map((name) => metadata().topicByName(name)?.id ?? 0)
-    this.#index = index
+    const index = yield* this.#indexOf(topics)
     const nodes: NodeSizes[] = []
     for (const sizes of [...this.#sizes.values()]) {
       yield
-      nodes.push(new NodeSizes(ids, sizes))
+      nodes.push(new NodeSizes(index.ids, sizes))
     }
+    yield
     const users = new Set([...this.#cappedUsers(), ...diskCaps.users()])
     for (const name of users) {
       yield
@@ -169,6 +172,20 @@ export class DiskMeter implements DiskGauge {
     }
     const items = topics.reduce((sum, { partitions }) => sum + 1 + partitions.length, users.size)
     this.#pauseMs = Math.max(pauseMsMin, (items * this.nodeCount()) / itemsPerMs)
+  }
+
+  /** Returns the index of these topics, which is built again only if a topic has been created or deleted. */
+  *#indexOf(current: readonly TopicMetadata[]): Steps<TopicIndex> {
+    const known = this.#index
+    const builtFrom = current.map(({ id }) => id)
+    const isSame = builtFrom.every((id, at) => id === known?.builtFrom[at])
+    if (isSame && known?.builtFrom.length === builtFrom.length) return known
+    const idsByName = new Map(current.map(({ name, id }) => [name, id]))
+    yield
+    const topics = new UserTopics([...idsByName.keys()])
+    yield
+    this.#index = { builtFrom, topics, ids: topics.names.map((name) => idsByName.get(name) ?? 0) }
+    return this.#index
   }
 
   /** Logs an event if the user has reached its cap, or is no longer at it. */
@@ -184,7 +201,7 @@ export class DiskMeter implements DiskGauge {
   }
 }
 
-/** The sizes of the topics on one node, by their positions in `UserTopics.names`. */
+/** Holds the sizes of the topics on one node, by their positions in `UserTopics.names`. */
 class NodeSizes {
   /** The size of all topics before each position, and of all topics at the end. */
   readonly #bytesBefore = [0]

@@ -91,7 +91,7 @@ function* writeItems(context: Context, request: ApiRequest<'write'>): Steps {
   }
 }
 
-/** Returns the most that a batch can add to the size of a replica, for the sender's disk quota. */
+/** Returns the bytes that a batch is charged against the sender's disk quota until the next measurement. */
 export function storedBytesOf({ batch, bundle }: WriteItem): number {
   return (bundle ? heldCopies : 1) * batch.byteLength
 }
@@ -99,13 +99,13 @@ export function storedBytesOf({ batch, bundle }: WriteItem): number {
 interface BatchSender {
   readonly caller: Caller
   readonly marksResend: boolean
-  /** The verdict of the caller's disk quota, if that has been asked already. */
+  /** The result of checking the caller's disk quota, if the batch has been checked already. */
   readonly quota?: { readonly refusal: string | undefined }
 }
 
 /**
  * Passes one batch to this node's replica, which refuses it unless it is the leader. Calls `respond` exactly once. The
- * caller's disk quota must have been asked, and `refusal` is its answer.
+ * batch must have been checked against the caller's disk quota, and `refusal` is the result.
  */
 export function writeBatch(
   context: WriteContext,
