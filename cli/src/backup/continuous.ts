@@ -8,7 +8,6 @@ import {
   backUpContinuously,
   type ContinuousOptions,
 } from '@quorate/backup/continuous/continuous-backup'
-import { useFastCrc } from '@quorate/node/runtime/fast-crc.io'
 import { durationText } from '@quorate/node/text/units'
 import { requesterOf } from '@quorate/protocol/private'
 import { type ClientOptions, interruption, withClient } from '../common/connection.ts'
@@ -31,7 +30,6 @@ export async function runContinuously(
 ): Promise<void> {
   // The heap is small, and V8 counts the records' buffers with it. It would otherwise be collected for every 12 MB copied.
   setFlagsFromString('--heap-growing-percent=200')
-  useFastCrc()
   const signal = interruption()
   const pointMs = await withBackupTarget(folder, (to) => {
     // The signal must not close the client once it is connected, because the last point needs it.

@@ -4,6 +4,7 @@ import { dirname, resolve } from 'node:path'
 import { isBucketUrl, parseBucketUrl } from '@quorate/backup/bucket/bucket-url'
 import type { BackupFolder } from '@quorate/backup/files/layout'
 import type { BackupLock } from '@quorate/backup/files/lock.io'
+import { useFastCrc } from '@quorate/node/runtime/fast-crc.io'
 import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { identityPaths } from '@quorate/node/storage/folder/identity'
 import { interruption } from '../common/connection.ts'
@@ -22,6 +23,7 @@ export async function withBackupFolder<Result>(
   given: string,
   use: (from: BackupFolder) => Result | Promise<Result>,
 ): Promise<Result> {
+  useFastCrc()
   if (isBucketUrl(given))
     return (await import('./bucket.ts')).withBucket(parseBucketUrl(given), use)
   return use({ disk: createNodeDisk(), folder: backupFolderOf(given) })
@@ -32,6 +34,7 @@ export async function withBackupTarget<Result>(
   given: string,
   use: (to: BackupTarget) => Result | Promise<Result>,
 ): Promise<Result> {
+  useFastCrc()
   if (isBucketUrl(given)) {
     const { noLock, withBucket } = await import('./bucket.ts')
     // No signal handler runs while the command is blocked on a request. Signals therefore end it in the default way,

@@ -2,7 +2,7 @@
 // has at most one pause at a time, and ends it by itself when the time that it was asked for is over. Neither a lost
 // message nor overlapping backups can therefore delay acknowledgements for longer than that.
 //
-// The code of a cut visits the leaders in loops, and not with inline callbacks. V8 drops the optimized code of such a
+// The code of a cut visits all leaders in loops, and not with inline callbacks. V8 drops the optimized code of such a
 // callback in each full garbage collection, and compiling it again takes more CPU time than several cuts.
 
 import type { Host } from '@quorate/actors'
