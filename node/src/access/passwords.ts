@@ -128,14 +128,14 @@ export class Passwords {
   }
 
   #remembered(name: string, keyedHash: string): Login | undefined {
-    const found = this.#credentialsOf(name).find(({ verifier }) =>
-      equalSecrets(keyedHash, this.#verified.get(verifier) ?? ''),
-    )
-    if (found === undefined) return undefined
     // A password for the other SCRAM mechanism may have been set since, and only that one counts now.
-    const isChecked =
-      scramVerifierOf(found, this.#dependencies.parametersOf(name).hash) !== undefined
-    return isChecked ? { user: name, credential: found.id } : undefined
+    const isChecked = (credential: Credential): boolean =>
+      credential.verifier.kind !== 'scram' ||
+      credential.verifier.hash === this.#dependencies.parametersOf(name).hash
+    const found = this.#credentialsOf(name).find(
+      (each) => equalSecrets(keyedHash, this.#verified.get(each.verifier) ?? '') && isChecked(each),
+    )
+    return found && { user: name, credential: found.id }
   }
 
   #hashNext(): void {

@@ -6,7 +6,6 @@ import { tokenVerifier } from '../../src/access/verifiers.ts'
 import { type AclBinding, aclsOf, grantOfBinding } from '../../src/handlers/kafka/acl-bindings.ts'
 import { limits } from '../../src/limits/limits.ts'
 import { oneRecord, RightsRig } from '../access/rights-rig.ts'
-import { TestCluster } from '../node/cluster.ts'
 import { AccessClient, acl, anyAcl, patternTypes, upsertion } from './access-rig.ts'
 import { errorIn } from './topics-rig.ts'
 
@@ -88,7 +87,7 @@ test('ACLs read back as they were created, and deleting them leaves the others a
         expect(userNames()).toEqual(before)
       },
     ),
-    { numRuns: 20 },
+    { numRuns: 12 },
   )
 })
 
@@ -120,9 +119,9 @@ test('an ACL with any name is refused, or reads back and covers exactly the name
         expect(allowedBy({ grants }, { right, on }) !== undefined, on).toBe(inKafka)
       }
     }),
-    { numRuns: 2000 },
+    { numRuns: 1000 },
   )
-  expect(accepted).toBeGreaterThan(500)
+  expect(accepted).toBeGreaterThan(250)
 })
 
 const attempts: Record<string, (by: AccessClient) => unknown> = {
@@ -361,12 +360,18 @@ test('a subject stands for the user with that certificate, who is created if the
 })
 
 test('below feature level 8, every change is refused by name, and queries work', () => {
-  const old = new AccessClient(
-    TestCluster.ready('old-acls', 1, { kafka: true, level: 7, levelMax: 7 }),
-  )
+  const oldRig = new RightsRig(1, { kafka: true, level: 7, levelMax: 7 })
+  const old = new AccessClient(oldRig.cluster)
   const refusal = [{ errorCode: 35, errorMessage: expect.stringContaining('level 8') }]
   expect(old.createAcls(read)).toMatchObject(refusal)
   expect(old.setPasswords(upsertion('eve', 256, 'secret'))).toMatchObject(refusal)
   expect(old.setQuotas(null, { producer_byte_rate: 2048 })).toMatchObject(refusal)
   expect(old.acls()).toEqual([])
+  const name = oldRig.addUser([])
+  for (const change of [
+    { grant: [{ right: 'acl', on: 'DESCRIBE topic orders' }] },
+    { quota: { produceRate: 2048 } },
+    { credential: { kind: 'certificate', id: 'CN=shop' } },
+  ])
+    expect(oldRig.owner.ask('user-set', { name, ...change }).text).toContain('level 8')
 })

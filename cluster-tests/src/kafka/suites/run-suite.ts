@@ -60,7 +60,7 @@ async function runTests(
   mkdirSync(folder)
   await using cleanup = new AsyncDisposableStack()
   await (run.onKafka ? setUpKafka(folder, cleanup) : setUpQuorate(folder, cleanup, suite))
-  const target = { folder, onKafka: run.onKafka, brokers: run.onKafka ? 1 : suite.nodes }
+  const target = { folder, brokers: run.onKafka ? 1 : suite.nodes }
   const outcomes = new Map<string, TestOutcome>()
   const waiting = tests.values()
   const work = async (): Promise<void> => {

@@ -11,7 +11,6 @@ export interface TestReport {
 }
 
 export interface SuiteTarget {
-  readonly onKafka: boolean
   readonly brokers: number
   /** A directory for the files of the tests. */
   readonly folder: string

@@ -241,20 +241,20 @@ async function cluster(tools: ToolSession): Promise<void> {
   await tools.prints('acls', 'AclCommand --list', /^$/)
 }
 
-async function compatibility(tools: ToolSession, { brokers, onKafka }: SuiteTarget): Promise<void> {
+async function compatibility(tools: ToolSession, { brokers }: SuiteTarget): Promise<void> {
   await createTopic(tools, 'compatibility', 1)
   const features = [
     'offsets-for-times',
     'cluster-id',
     'create-topics',
+    'describe-acls',
     'describe-configs',
     'idempotent-producer',
   ]
   const command = [
     `ClientCompatibilityTest --topic compatibility --num-cluster-nodes ${brokers}`,
     ...features.map((feature) => `--${feature}-supported true`),
-    // If told that ACLs are unsupported, the tool checks that the request is refused. See the exception `cluster/acls`.
-    `--describe-acls-supported ${onKafka} --expect-record-too-large-exception false`,
+    '--expect-record-too-large-exception false',
   ]
   await tools.prints('ClientCompatibilityTest', command.join(' '), /SUCCESS/)
 }
