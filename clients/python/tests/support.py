@@ -10,11 +10,13 @@ import sys
 import tempfile
 import threading
 import time
+from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from http.client import HTTPSConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from urllib.request import ProxyHandler, Request, build_opener
 
 from quorate import AsyncClient, Client
 
@@ -38,6 +40,14 @@ def admin(method, path, body=None):
     status, reply = forward(method, f"/api/v1{path}", body and json.dumps(body))
     assert status < 300, reply
     return reply
+
+
+def issued(service="service"):
+    """Fetches a token from the issuer. Those of the service `brief` last 3 seconds, and `stranger` has no user."""
+    login = b64encode(f"{service}:{os.environ['CLIENT_SECRET']}".encode()).decode()
+    request = Request(os.environ["TOKEN_URL"], b"grant_type=client_credentials", {"Authorization": f"Basic {login}"})
+    with build_opener(ProxyHandler({})).open(request) as response:
+        return json.load(response)["access_token"]
 
 
 def stored(topic):

@@ -1,6 +1,7 @@
 """Runs every program of the Python guide and of the README as it is printed."""
 
 import re
+import shutil
 import signal
 import sqlite3
 import subprocess
@@ -18,6 +19,8 @@ PROGRAMS = {code.split()[1]: code for code in re.findall(r"```python\n(.*?)```",
 
 def test_programs_of_the_manual(tmp_path, monkeypatch):
     monkeypatch.setenv("QUORATE_CREDENTIALS", str(ADMIN_FILE))
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+    shutil.copy("ca.pem", tmp_path)
     monkeypatch.chdir(tmp_path)
 
     def run(name, texts=(), stop=None):
@@ -37,12 +40,14 @@ def test_programs_of_the_manual(tmp_path, monkeypatch):
         admin("POST", "/groups/credits/topics/signups/reset", {"to": "earliest"})
         run("credits.py", ["credited nobody", "credited ada"], signal.SIGTERM)
 
+    admin("PUT", "/topics/app-orders", {"partitions": 1})
     run("send.py")
-    with ThreadPoolExecutor(5) as threads:
+    with ThreadPoolExecutor(6) as threads:
         for program in [
             threads.submit(credit_twice),
             threads.submit(run, "worker.py", ["welcome, ada", "not an address: nobody"], signal.SIGINT),
             threads.submit(run, "async_worker.py", ["hello, ada", "hello, nobody"], signal.SIGTERM),
+            threads.submit(run, "token_login.py"),
             threads.submit(run, "later.py", ["True\nTrue\nTrue\n"]),
             threads.submit(run, "hello.py", ["Ada"], signal.SIGINT),
         ]:

@@ -9,7 +9,7 @@ import signal
 from contextlib import ExitStack
 
 import pytest
-from support import Program, admin, children, lag, new_topic, until
+from support import Program, admin, children, issued, lag, new_topic, until
 
 WORKER = """
 import asyncio, ctypes, os, sys, threading, time, quorate
@@ -21,17 +21,19 @@ def handle(message):
     print("attempt", message.attempt)
     stop.set()
     # A call through PyDLL holds the GIL.
-    ctypes.PyDLL(None).sleep(35 if case in ("threads", "asyncio", "frozen") else 600)
+    ctypes.PyDLL(None).sleep(35 if case in ("threads", "asyncio", "token", "frozen") else 600)
 if case == "frozen":
     sys.frozen = True
 options = {"group": topic, "stop": stop, "concurrency": 1, "timeout": 1 if case == "overdue" else 900}
 options["settings"] = {"retry": {"backoffMs": [1]}}
 if case == "asyncio":
     asyncio.run(quorate.AsyncClient().consume(topic, handle, **options))
+elif case == "token":
+    quorate.Client(token=lambda: os.environ["TOKEN"], ca_file="ca.pem").consume(topic, handle, **options)
 else:
     quorate.Client().consume(topic, handle, **options)
 """
-CASES = ["threads", "asyncio", "frozen", "killed", "suspended", "overdue"]
+CASES = ["threads", "asyncio", "token", "frozen", "killed", "suspended", "overdue"]
 
 
 @pytest.fixture(scope="session")
@@ -40,7 +42,8 @@ def stalled():
         cases = {}
         for case in CASES:
             admin("POST", f"/topics/{(topic := new_topic())}/records", {"valueJson": 1})
-            cases[case] = (topic, stack.enter_context(Program("-c", WORKER, topic, case)))
+            variables = os.environ | ({"TOKEN": issued(), "QUORATE_CREDENTIALS": ""} if case == "token" else {})
+            cases[case] = (topic, stack.enter_context(Program("-c", WORKER, topic, case, env=variables)))
         for _, worker in cases.values():
             worker.wait_for("attempt 1")
         cases["killed"][1].process.kill()
@@ -52,7 +55,7 @@ def test_stalls_begin(stalled):
     assert [len(children(stalled[case][1].process.pid)) for case in ("threads", "asyncio", "frozen")] == [1, 1, 0]
 
 
-@pytest.mark.parametrize("case", ["threads", "asyncio"])
+@pytest.mark.parametrize("case", ["threads", "asyncio", "token"])
 def test_call_that_holds_the_gil_for_35_seconds_is_acknowledged(stalled, case):
     topic, worker = stalled[case]
     assert int(re.search(r"the worker could not run for (\d+) seconds", worker.ended())[1]) >= 30

@@ -57,6 +57,9 @@ class AiohttpTransport:
         async with (await self._own()).turns:
             yield
 
+    def loop(self) -> asyncio.AbstractEventLoop:
+        return asyncio.get_running_loop()
+
     async def close(self) -> None:
         own = self._by_loop.get(asyncio.get_running_loop())
         self._by_loop.clear()  # Any other loop finalizes its generator once nothing refers to it.

@@ -9,8 +9,9 @@ from typing import Self, Unpack
 from uuid import UUID
 
 from ._asyncio_tasks import AsyncioTasks
-from ._config import CredentialsPath, Servers, seconds
+from ._config import Servers, seconds
 from ._errors import closed
+from ._login import FilePath, Login, LoginOptions, checked_options
 from ._nodes import Nodes
 from ._records import SendOptions, Sent
 from ._sender import Sender
@@ -22,12 +23,17 @@ class AsyncClient:
     """A client for asyncio. It takes the same arguments as `Client`, and works in any number of event loops."""
 
     def __init__(
-        self, servers: Servers = None, *, credentials: CredentialsPath = None, timeout: float | timedelta = 30
+        self,
+        servers: Servers = None,
+        *,
+        credentials: FilePath = None,
+        timeout: float | timedelta = 30,
+        **login: Unpack[LoginOptions],
     ) -> None:
         # Importing aiohttp is slow, and it creates TLS contexts, which must not precede gevent's monkey patching.
         from ._aiohttp_transport import AiohttpTransport
 
-        self._nodes = Nodes(servers, credentials, AiohttpTransport())
+        self._nodes = Nodes(servers, Login(credentials, checked_options(login)), AiohttpTransport())
         self._sender = Sender(self._nodes, seconds("timeout", timeout))
         self._workers: dict[Worker, asyncio.Task[None]] = {}
         self._is_closing = False

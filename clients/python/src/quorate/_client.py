@@ -13,8 +13,9 @@ from typing import Any, Self, Unpack
 from uuid import UUID
 
 from ._blocking import drive
-from ._config import CredentialsPath, Servers, seconds
+from ._config import Servers, seconds
 from ._errors import closed, log
+from ._login import FilePath, Login, LoginOptions, checked_options
 from ._nodes import Nodes
 from ._records import SendOptions, Sent
 from ._sender import Sender
@@ -37,15 +38,24 @@ class Client:
 
     `servers` are the HTTP addresses of the nodes, and default to QUORATE_HTTP_NODES or QUORATE_SERVER. `credentials` is
     the path of a file, and defaults to QUORATE_CREDENTIALS. `send` and `cancel` retry for up to `timeout` seconds.
+
+    Instead of a credentials file, the client takes a `token`, which may be a function that returns one, a `token_file`,
+    or a `cert_file` with its `key_file`. It renews them by itself. `ca_file` then names the cluster's authority.
     """
 
     def __init__(
-        self, servers: Servers = None, *, credentials: CredentialsPath = None, timeout: float | timedelta = 30
+        self,
+        servers: Servers = None,
+        *,
+        credentials: FilePath = None,
+        timeout: float | timedelta = 30,
+        **login: Unpack[LoginOptions],
     ) -> None:
         self._servers, self._credentials, self._timeout = servers, credentials, seconds("timeout", timeout)
-        nodes = self._create().nodes  # This reports wrong arguments now instead of at the first call.
-        if nodes.credentials != (credentials or os.environ.get("QUORATE_CREDENTIALS")):
-            self._credentials = nodes.credentials  # A relative path keeps the meaning that it has now.
+        self._login = checked_options(login)
+        path = self._create().nodes.login.path  # This reports wrong arguments now instead of at the first call.
+        if path != (credentials or os.environ.get("QUORATE_CREDENTIALS")):
+            self._credentials = path  # A relative path keeps the meaning that it has now.
         self._by_process: dict[int, OfProcess] = {}
         self._is_closing = False
 
@@ -101,7 +111,7 @@ class Client:
                 drive(own.nodes.close())
 
     def _create(self) -> OfProcess:
-        nodes = Nodes(self._servers, self._credentials, SocketTransport())
+        nodes = Nodes(self._servers, Login(self._credentials, self._login), SocketTransport())
         return OfProcess(nodes, Sender(nodes, self._timeout))
 
     def _own(self) -> OfProcess:

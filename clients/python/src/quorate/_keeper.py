@@ -4,6 +4,7 @@ No thread of a worker runs while a call holds the GIL, and no task runs while a 
 gevent's hub. Only another process can help then. Its program is `_keeper_process.py`.
 """
 
+import json
 import os
 import subprocess
 import sys
@@ -23,8 +24,11 @@ class Keeper:
     """The process starts with the first message. A worker whose keeper cannot start or has died works without one."""
 
     def __init__(self, nodes: Nodes, timeout: float) -> None:
-        credentials = os.fspath(nodes.credentials or "")
-        self._arguments = [str(os.getpid()), str(timeout), ",".join(nodes.urls), credentials]
+        self._login = nodes.login
+        # Other users can see a process's arguments, so the option `token` goes through the pipe instead.
+        files = {name: each for name, each in self._login.options.items() if name != "token"}
+        login = json.dumps([os.fspath(self._login.path or ""), files])
+        self._arguments = [str(os.getpid()), str(timeout), ",".join(nodes.urls), login]
         self._process: subprocess.Popen[bytes] | None = None
         self._pipe: int | None = None
         self._problem: str | None = None
@@ -43,7 +47,8 @@ class Keeper:
         if self._process and self._process.poll() is not None:
             return self._report_end()
         self._told_at = monotonic()
-        line = " ".join([f"{each.name} {int(each.confirmed_at)}" for each in leases]).encode() + b"\n"
+        words = [f"{each.name} {int(each.confirmed_at)}" for each in leases]
+        line = " ".join(words and [self._login.own_token or "-", *words]).encode() + b"\n"
         self._unsent = self._unsent[: self._unsent.find(b"\n") + 1] + line
         try:
             self._unsent = self._unsent[os.write(self._pipe, self._unsent) :]

@@ -1,7 +1,8 @@
 """The program of the lease keeper. It extends the leases that its parent, a worker, has not extended in time.
 
-Each line of its input lists all leases of the worker, each with the monotonic time of its last extension. The program
-imports the package only when a lease is overdue, so it usually needs no more memory than a bare interpreter.
+Each line of its input is empty, or has the worker's token and then all its leases, each with the monotonic time of its
+last extension. The token is "-" if the login comes from files. The program imports the package only when a lease is
+overdue, so it usually needs no more memory than a bare interpreter.
 """
 
 import os
@@ -16,7 +17,8 @@ THREADS = 16
 
 
 class Extender:
-    def __init__(self, servers: str, credentials: str) -> None:
+    def __init__(self, servers: str, login: str, token: str) -> None:
+        import json
         from concurrent.futures import ThreadPoolExecutor
         from importlib import import_module
 
@@ -25,7 +27,12 @@ class Extender:
         self._drive = import_module(f"{package}._blocking").drive
         import_module(f"{package}._errors").log.logger.disabled = True  # The worker reports a lease that is lost.
         nodes, transport = import_module(f"{package}._nodes"), import_module(f"{package}._socket_transport")
-        self._nodes, self._segment = nodes.Nodes(servers, credentials, transport.SocketTransport()), nodes.segment
+        path, options = json.loads(login)
+        self.token = token
+        if token != "-":
+            options["token"] = lambda: self.token
+        own_login = import_module(f"{package}._login").Login(path, options)
+        self._nodes, self._segment = nodes.Nodes(servers, own_login, transport.SocketTransport()), nodes.segment
         self._threads = ThreadPoolExecutor(THREADS)
         self._pending: set[str] = set()
 
@@ -47,7 +54,7 @@ def is_suspended(process: int) -> bool:
         return False
 
 
-def keep(worker: int, timeout: float, servers: str, credentials: str) -> None:
+def keep(worker: int, timeout: float, servers: str, login: str) -> None:
     line = unread = b""
     heard_at = checked_at = monotonic()
     extended_at: dict[str, float] = {}
@@ -61,7 +68,7 @@ def keep(worker: int, timeout: float, servers: str, credentials: str) -> None:
             line, heard_at = lines[-1] if lines else line, monotonic()
         if (now := monotonic()) - checked_at < 1 or not line:
             continue
-        checked_at, words = now, line.decode().split()
+        checked_at, (token, *words) = now, line.decode().split()
         if now - heard_at > max(timeout, OVERDUE_SECONDS):
             line = b""
             problem = f"the worker in process {worker} has been stalled for longer than its timeout of {timeout:g} s"
@@ -70,7 +77,8 @@ def keep(worker: int, timeout: float, servers: str, credentials: str) -> None:
         extended_at = {name: max(int(at), extended_at.get(name, 0)) for name, at in zip(words[::2], words[1::2])}
         overdue = [name for name, at in extended_at.items() if now - at >= OVERDUE_SECONDS]
         if overdue and not is_suspended(worker):
-            extender = extender or Extender(servers, credentials)
+            extender = extender or Extender(servers, login, token)
+            extender.token = token
             for name in overdue:
                 extended_at[name] = now
                 extender.extend(name)

@@ -2,23 +2,29 @@
 
 import json
 import math
-import os
 import ssl
-from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from time import monotonic
 from typing import Any
 from urllib.parse import quote
 
-from ._config import USE_HTTP, CredentialsPath, Servers, node_urls, read_login
+from ._config import USE_HTTP, Servers, node_urls
 from ._errors import QuorateError, closed, invalid, reword
+from ._login import NO_CREDENTIALS, Login, Proof
 from ._proxy import ignored_proxy, report_ignored_proxy
 from ._records import utf8
 from ._transport import NoResponseError, NotHttpError, Request, Transport, too_late
 
 # A running node answers within 5 seconds, even if it has to wait for another node.
 ANSWER_SECONDS = 6.0
-NO_CREDENTIALS = "no credentials were given, so pass a credentials file as credentials or in QUORATE_CREDENTIALS"
+# A node holds a request for up to 3 seconds while its user is over a quota, and then carries it out or refuses it.
+HELD_SECONDS = 3.5
+# The shortest time from one request that a quota has refused to the next.
+SLOWED_SECONDS = 1.0
+
+
+class SlowedError(QuorateError):
+    """A healthy node has refused the request for now, because the user is over a quota."""
 
 
 @dataclass
@@ -33,17 +39,14 @@ class Node:
 class Nodes:
     """Threads share this object without a lock. A race can at worst choose another node, or verify one twice."""
 
-    def __init__(self, servers: Servers, credentials: CredentialsPath, transport: Transport) -> None:
-        self.credentials = credentials or os.environ.get("QUORATE_CREDENTIALS")
-        self._login = read_login(self.credentials)
-        if self.credentials and not os.path.isabs(self.credentials):
-            # The file is read again later, when the program may have changed its working directory.
-            self.credentials = os.path.join(os.getcwd(), self.credentials)
-        self.urls = node_urls(servers, self._login)
+    def __init__(self, servers: Servers, login: Login, transport: Transport) -> None:
+        self.login = login
+        self.urls = node_urls(servers, login)
         self._nodes = [Node(url) for url in self.urls]
         self.transport = transport
         self.is_closed = False
         self.was_reached = False
+        self._was_admitted = False
 
     async def close(self) -> None:
         self.is_closed = True
@@ -60,15 +63,19 @@ class Nodes:
         problems: dict[str, str] = {}
         is_unknown, tries = False, 0
         while True:
-            node, login, started = min(self._nodes, key=lambda each: each.avoid_until), self._login, monotonic()
+            node, started = min(self._nodes, key=lambda each: each.avoid_until), monotonic()
             try:
-                return await self._attempt(node, route, body() if callable(body) else body, deadline or math.inf)
+                return await self._logged_in_attempt(node, route, body, deadline or math.inf)
+            except SlowedError as error:
+                # The client stays with this node, and starts no request whose outcome the deadline would leave unknown.
+                await self.transport.sleep(max(started + SLOWED_SECONDS - monotonic(), 0))
+                if deadline is None or monotonic() + HELD_SECONDS >= deadline:
+                    error.outcome = "unknown" if is_unknown else error.outcome
+                    raise
+                continue
             except QuorateError as error:
-                if error.code == "QUORATE_AUTHENTICATION" or not node.is_verified:
-                    with suppress(QuorateError):  # The file may be missing while it is rotated.
-                        self._login = read_login(self.credentials)
-                if error.code == "QUORATE_AUTHENTICATION" and login.headers != self._login.headers:
-                    continue
+                if not node.is_verified:
+                    self.login.read_again()
                 if is_unknown := is_unknown or error.outcome == "unknown":
                     error.outcome = "unknown"
                 if not error.retriable or error.code == final_code:
@@ -84,40 +91,55 @@ class Nodes:
                     raise
             await self.transport.sleep(pause)
 
-    async def _attempt(self, node: Node, route: str, body: object, deadline: float) -> Any:
+    async def _logged_in_attempt(self, node: Node, route: str, body: object, deadline: float) -> Any:
+        """Repeats the request once if its login is refused and a fresher one can be had."""
+        proof = await self.login.proof(self.transport, deadline)
+        try:
+            return await self._attempt(node, route, body, proof, deadline)
+        except QuorateError as error:
+            if error.code != "QUORATE_AUTHENTICATION":
+                raise
+            self.login.refused(proof)
+            if (fresh := await self.login.proof(self.transport, deadline)) == proof:
+                raise
+        return await self._attempt(node, route, body, fresh, deadline)
+
+    async def _attempt(self, node: Node, route: str, body: object, proof: Proof, deadline: float) -> Any:
         method, path = route.split()
+        body = body() if callable(body) else body
         if not node.is_verified:
             report_ignored_proxy(self.urls)
             # This request changes nothing, so a wrong address or a node that is still frozen causes no unknown outcome.
-            session = await self._request(node, "GET", "/api/session", {}, None, deadline)
+            session = await self._request(node, "GET", "/api/session", replace(proof, headers={}), None, deadline)
             if not isinstance(session, dict) or "locked" not in session:
                 raise _failed(node, f"is not a quorate node; {USE_HTTP}", False)
             node.is_verified = self.was_reached = True
-        return await self._request(node, method, f"/api/v1{path}", self._login.headers, body, deadline)
+        reply = await self._request(node, method, f"/api/v1{path}", proof, body, deadline)
+        self._was_admitted = True
+        return reply
 
-    async def _request(
-        self, node: Node, method: str, path: str, headers: dict[str, str], body: object, deadline: float
-    ) -> Any:
+    async def _request(self, node: Node, method: str, path: str, proof: Proof, body: object, deadline: float) -> Any:
         if self.is_closed:
             raise closed()
         if (seconds := min(ANSWER_SECONDS, deadline - monotonic())) <= 0:
             raise too_late()
-        if is_change := method != "GET":
-            headers = headers | {"Content-Type": "application/json"}
+        is_change = method != "GET"
+        headers = proof.headers | ({"Content-Type": "application/json"} if is_change else {})
         data = json.dumps(body).encode() if is_change else None
-        request = Request(method, node.url, path, headers, data, self._login.tls, seconds)
+        request = Request(method, node.url, path, headers, data, proof.tls, seconds)
         try:
             response = await self.transport.request(request)
         except NoResponseError as error:
             # The cause is dropped, because some errors of aiohttp contain the request's credentials.
-            problem = _explain(error.cause, seconds, bool(self.credentials))
+            problem = _explain(error.cause, seconds, self.login)
             raise _failed(node, problem, is_change and error.was_sent) from None
         try:
             if response.status == 200:
                 return response.data if response.media_type == "application/octet-stream" else json.loads(response.data)
             fields = json.loads(response.data)["error"]
             retriable = fields["retriable"] or response.status in (500, 503, 504)
-            refusal = QuorateError(fields["code"], fields["message"], retriable, fields["outcome"])
+            kind = SlowedError if (response.status, fields["code"]) == (429, "QUORATE_OVERLOADED") else QuorateError
+            refusal = kind(fields["code"], fields["message"], retriable, fields["outcome"])
         except ValueError, LookupError, TypeError:
             raise _failed(
                 node, f"answered with status {response.status}, but not as a quorate node", is_change
@@ -125,10 +147,10 @@ class Nodes:
         self.was_reached = True
         # A node uses this prefix when it cannot reach another node, although this client has reached the cluster.
         reword(refusal, refusal.message.removeprefix("no connection to the cluster could be made: "))
-        if response.status == 401 and self.credentials:
-            reword(refusal, f"{refusal.message} (the credentials file is {self.credentials})")
-        elif response.status == 401:
-            reword(refusal, f"the cluster needs a login; {NO_CREDENTIALS}")
+        if response.status == 401:
+            # A login that has worked is only late with its next token, so a send or a worker waits for that.
+            refusal.retriable = self._was_admitted and self.login.is_renewed and "token has expired" in refusal.message
+            reword(refusal, self.login.explain_refusal(refusal.message, proof))
         raise refusal
 
 
@@ -155,12 +177,14 @@ def _summarize(problems: dict[str, str]) -> str:
     return "; ".join(messages)
 
 
-def _explain(error: BaseException, seconds: float, has_credentials: bool) -> str:
+def _explain(error: BaseException, seconds: float, login: Login) -> str:
     match error:
         case TimeoutError():
             return f"did not answer within {seconds:.1f} seconds"
         case ssl.SSLCertVerificationError():
-            remedy = "check ca in the credentials file" if has_credentials else NO_CREDENTIALS
+            remedy = "check ca in the credentials file" if login.path else NO_CREDENTIALS
+            if "ca_file" in login.options or (login.options and not login.path):
+                remedy = "give the cluster's ca.pem as ca_file"
             return f"has a certificate that is not trusted ({getattr(error, 'verify_message', error)}); {remedy}"
         case ssl.SSLError() if not isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError):
             return f"does not speak HTTPS, so it is a NATS port or a node without TLS; {USE_HTTP}"

@@ -1,16 +1,19 @@
 """Sends and cancels records for both clients. It decides which requests may be repeated after an unknown outcome."""
 
+import math
 import uuid
 from time import monotonic
 from typing import Any
 
 from ._errors import QuorateError, log
-from ._nodes import ANSWER_SECONDS, Nodes, segment
+from ._nodes import ANSWER_SECONDS, Nodes, SlowedError, segment
 from ._producers import SEQUENCE_MAX, Producer, Producers
 from ._records import SendOptions, Sent, record_of, seconds_until, text
 
 # A partition remembers a producer for at least an hour, so a send is repeated for less than that.
 REPEAT_SECONDS = 3000
+# A send whose requests a quota refuses goes on for this long, however short its timeout is.
+SLOWED_SECONDS_MAX = 300
 REPEATED_TIMER = (
     "the timer %r of %s is set again after an unknown outcome (%s). The cluster cannot recognize the repetition, so the "
     "first request may still take effect later, and bring back the timer after it was cancelled, replaced or delivered"
@@ -22,14 +25,15 @@ class Sender:
         self._nodes = nodes
         self._producers = Producers(nodes)
         self._timeout = timeout
+        self._served_at = -math.inf
+        """When a node last stored or slowed a send."""
 
     async def send(self, topic: str, value: object, options: SendOptions) -> Sent:
         name, started = segment("topic", topic), monotonic()
         record = {field: each for field, each in record_of(value, options).items() if each is not None}
         key, is_timer = record.get("idempotencyKey"), "timer" in record
         try:
-            async with self._nodes.transport.turn(started + self._timeout):
-                reply = await self._store(name, record, started)
+            reply = await self._store_in_turn(name, record, started)
         except QuorateError as error:
             if not is_timer:
                 error.idempotency_key = error.idempotency_key or record.get("idempotencyKey", uuid.uuid4().hex)
@@ -37,6 +41,33 @@ class Sender:
         # The client's own repetition is no duplicate to the caller.
         duplicate = reply["duplicate"] and (key is not None or (is_timer and "delay" not in record))
         return Sent(reply["id"], reply["partition"], reply.get("offset"), reply.get("deliverAtMs"), duplicate)
+
+    async def _store_in_turn(self, topic: str, record: dict[str, Any], started: float) -> Any:
+        """The wait for a turn does not count while earlier sends are served, because a quota can make it very long."""
+        while True:
+            has_turn = False
+            try:
+                async with self._nodes.transport.turn(started + self._timeout):
+                    has_turn = True
+                    return await self._store_while_slowed(topic, record, max(started, self._served_at))
+            except QuorateError:
+                if has_turn or self._served_at <= started:
+                    raise
+                started = self._served_at
+
+    async def _store_while_slowed(self, topic: str, record: dict[str, Any], started: float) -> Any:
+        until = started + SLOWED_SECONDS_MAX
+        while True:
+            try:
+                reply = await self._store(topic, record, started)
+            except SlowedError as error:
+                self._served_at = monotonic()
+                if error.outcome == "unknown" or monotonic() >= until:
+                    raise
+                started = monotonic()
+            else:
+                self._served_at = monotonic()
+                return reply
 
     async def _store(self, topic: str, record: dict[str, Any], started: float) -> Any:
         deadline = started + self._timeout

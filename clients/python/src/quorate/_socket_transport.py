@@ -60,6 +60,9 @@ class SocketTransport:
         finally:
             self._turns.put(None)
 
+    def loop(self) -> None:
+        return None
+
     async def close(self) -> None:
         self._is_closed = True
         _close_all(self._idle)

@@ -1,5 +1,6 @@
 """What the deciding code needs from an HTTP library. Each of the two clients has its own implementation."""
 
+import asyncio
 import ssl
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
@@ -54,6 +55,9 @@ class Transport(Protocol):
 
     def turn(self, deadline: float) -> AbstractAsyncContextManager[object]:
         """Waits until fewer than CALLS_MAX other calls have their turn. Workers need none, so sends cannot delay them."""
+
+    def loop(self) -> asyncio.AbstractEventLoop | None:
+        """Returns the event loop that runs the calling coroutine, or None if `drive` runs it."""
 
     async def close(self) -> None: ...
 

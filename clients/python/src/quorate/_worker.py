@@ -19,7 +19,7 @@ from ._config import seconds
 from ._errors import QuorateError, TerminalError, invalid, log
 from ._keeper import Keeper
 from ._leases import BATCH_MAX, Lease, Leases, log_failure
-from ._nodes import Nodes, segment
+from ._nodes import Nodes, SlowedError, segment
 from ._records import Codec, check_options, message_of, text
 from ._tasks import Handler, HandlerCall, Tasks
 
@@ -37,6 +37,8 @@ PAUSE_SECONDS = 1.0
 NO_METADATA_SECONDS = 60.0
 # A cancelled handler has at least this long to clean up before it is cancelled again.
 CLEANUP_SECONDS = 10.0
+# These errors say nothing about the metadata log.
+REJOIN_OBSTACLES = ("QUORATE_CONNECTION_FAILED", "QUORATE_AUTHENTICATION")
 KEEP_SETTINGS = {"keepSettings": True}
 
 current_worker: ContextVar[Worker | None] = ContextVar("quorate.worker", default=None)
@@ -108,6 +110,8 @@ class Worker:
             while not self._should_stop() and not refusal:
                 try:
                     await self._receive()
+                except SlowedError as error:
+                    log.info("the worker is slowed: %s", error.message)
                 except QuorateError as error:
                     if error.retriable and self._nodes.was_reached:
                         self._rejoin_at = -math.inf
@@ -228,7 +232,7 @@ class Worker:
             await self._nodes.call(f"PUT {self._path}", self._settings | KEEP_SETTINGS)
         except QuorateError as error:
             # Joining needs the metadata log, but receiving does not, so the worker need not wait for it.
-            if not error.retriable or error.code == "QUORATE_CONNECTION_FAILED":
+            if not error.retriable or error.code in REJOIN_OBSTACLES or isinstance(error, SlowedError):
                 raise
             self._no_metadata_until = monotonic() + NO_METADATA_SECONDS
 

@@ -3,10 +3,15 @@ import { join } from 'node:path'
 import { connect, type Topic, topic, withTombstones } from '@quorate/client'
 import { PlannedCluster, quorate, runCommand } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
+import { ClientCertificates } from '../../../src/process/client-certificates.ts'
 import { pythonCommand, pythonPackage } from '../../../src/process/python.ts'
+import { TestIssuer } from '../../../src/process/test-issuer.ts'
 import { needs } from '../../support/needs.ts'
+import { testFolder } from '../../support/small-servers.ts'
 
 const timeoutMs = 420_000
+const rights = '--produce app-* --consume app-* --group app-*'
+const quotas = '--produce-rate 100KiB/s --consume-rate 100KiB/s --max-connections 3'
 
 async function succeeds(command: ReturnType<typeof runCommand>): Promise<void> {
   const { exitCode, stdout, stderr } = await command
@@ -26,9 +31,33 @@ async function startLocked(cluster: PlannedCluster): Promise<void> {
   for (const node of cluster.nodes) await cluster.ready(node)
   await Promise.all([
     run('user add admin --role admin --token --out admin.json'),
-    run('user add app --produce app-* --consume app-* --group app-* --out app.json'),
+    run(`user add app ${rights} --out app.json`),
+    run(`user add service ${rights} --oidc team=apps`),
+    run(`user add mesh ${rights} --certificate CN=client`),
+    run(`user add slow ${rights} ${quotas} --out slow.json`),
   ])
   await run('cluster lock --yes')
+}
+
+/** Returns the nodes' flags and the variables that test_logins.py needs. */
+async function startLogins() {
+  const issuer = await TestIssuer.start()
+  onTestFinished(() => issuer.stop())
+  const claims = { team: 'apps' }
+  const { clientId, clientSecret } = issuer.addClient('service', { claims })
+  issuer.addClient('brief', { claims, lifetimeSeconds: 3 })
+  issuer.addClient('stranger')
+  const signer = await ClientCertificates.create(testFolder('certificates'))
+  const [good, expired] = [await signer.issue(), await signer.issue({ flaw: 'expired' })]
+  const flags = [`--oidc-issuer=${issuer.url}`, `--oidc-audience=${issuer.audience}`]
+  const variables = {
+    TOKEN_URL: issuer.tokenEndpoint,
+    CLIENT_ID: clientId,
+    CLIENT_SECRET: clientSecret,
+    EXPIRED_TOKEN: issuer.sign('service', { ...claims, iat: 1000, exp: 2000 }),
+    TEST_CERTIFICATES: JSON.stringify({ good, expired }),
+  }
+  return { flags: [...flags, `--client-ca=${signer.caFile}`], variables }
 }
 
 /** test_send.py expects these values, and sends them back. */
@@ -48,10 +77,12 @@ test('the Python client passes its tests, and exchanges values with the Node.js 
   ...needs('python'),
   timeout: timeoutMs + 60_000,
 }, async () => {
-  const cluster = await PlannedCluster.format({ arguments: ['--auto-create-topics'] })
+  const { flags, variables } = await startLogins()
+  const cluster = await PlannedCluster.format({ arguments: ['--auto-create-topics', ...flags] })
   onTestFinished(() => cluster.stop())
   const { folder, nodes } = cluster
   const environment = {
+    ...variables,
     PYTHONPATH: join(folder, 'packages'),
     PYTHONDONTWRITEBYTECODE: '1',
     QUORATE_HTTP_NODES: nodes.map(({ http }) => `https://${http}`).join(','),
