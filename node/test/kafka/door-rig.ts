@@ -3,6 +3,7 @@
 
 import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
 import type { Caller } from '../../src/api/caller.ts'
+import type { ClientCertificate } from '../../src/api/client-certificate.ts'
 import type { KafkaExchange } from '../../src/doors/kafka/exchange.ts'
 import type { KafkaDoorLimits } from '../../src/doors/kafka/limits.ts'
 import { KafkaDoor } from '../../src/doors/kafka/listener.ts'
@@ -17,9 +18,10 @@ import { adapters } from '../../src/handlers/kafka/adapters.ts'
 import { kafkaSessions } from '../../src/handlers/kafka/session.ts'
 import type { NetworkLink } from '../../src/mesh/network.ts'
 import { resultOf } from '../../src/scheduling/task.ts'
-import { GuardedDoor, type GuardedOptions, hashMs } from '../doors/guarded-door.ts'
+import { GuardedDoor, type GuardedOptions, hashMs, session } from '../doors/guarded-door.ts'
 import { MemoryLink } from '../doors/memory-door.ts'
 import type { TestCluster } from '../node/cluster.ts'
+import { bearerMessage } from './support.ts'
 
 interface StartedRequest {
   readonly caller: Caller
@@ -39,7 +41,7 @@ export class DoorRig {
   #connections = 0
 
   constructor(mode: GuardedOptions['mode'] = 'open', limits: Partial<KafkaDoorLimits> = {}) {
-    this.access = new GuardedDoor({ mode })
+    this.access = new GuardedDoor({ mode, hasIssuer: true })
     const { context } = this.access.memory.door
     const { guard, logins, quotas, shares, log, certificate } = context
     const held = ({ caller, fetchBytesMax }: KafkaExchange, records?: Chunks | null) =>
@@ -82,6 +84,22 @@ export class DoorRig {
     const link = new RigLink(this, peer)
     link.handlers = this.door.accept(link)
     return link
+  }
+
+  /** Opens a TLS connection on which the client has presented this certificate. */
+  connectWith(certificate: Partial<ClientCertificate>): RigLink {
+    this.access.hasCertificate = true
+    const link = this.connect().send(Uint8Array.of(0x16, 3, 1))
+    // The node limits the rate of handshakes.
+    while (link.handshake === undefined) this.pass()
+    const clientCertificate = { uris: [], dnsNames: [], subjects: [], ...certificate }
+    link.handshake.secured({ ...session, clientCertificate })
+    return link
+  }
+
+  /** The users of the requests that have been started, in order. */
+  get servedUsers(): (string | undefined)[] {
+    return this.started.map(({ caller }) => caller.login?.user)
   }
 
   pass(forMs = 1): void {
@@ -148,6 +166,17 @@ export class RigLink extends MemoryLink {
   ): ReceivedKafkaResponse<Api> | undefined {
     const frame = this.exchange(frameOf(api, version, body))
     return frame && readResponse({ api, version }, chunksOf(frame)).body
+  }
+
+  /** Sends one SASL message, and returns the response. */
+  authenticate(message: string): ReceivedKafkaResponse<'SaslAuthenticate'> | undefined {
+    return this.ask('SaslAuthenticate', 2, { authBytes: Buffer.from(message) })
+  }
+
+  /** Sends the handshake and the first message of OAUTHBEARER, and returns the response to that. */
+  presentToken(token: string): ReceivedKafkaResponse<'SaslAuthenticate'> | undefined {
+    this.ask('SaslHandshake', 1, { mechanism: 'OAUTHBEARER' })
+    return this.authenticate(bearerMessage(token))
   }
 }
 

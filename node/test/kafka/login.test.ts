@@ -241,13 +241,12 @@ describe('a locked node', () => {
       expect(logIn(link, 'PLAIN', user)).toBe('ok')
       return link
     }
-    const servedUsers = () => rig.started.map(({ caller }) => caller.login?.user)
     const stalled = [1, 2, 3].map(() => connect(asShop).send(lengthOf(100 * 2 ** 20)))
     for (const user of [asShop, asAda]) connect(user).send(produceFrame(0, { bytes: 100_000 }))
-    expect(servedUsers()).toEqual(['ada'])
+    expect(rig.servedUsers).toEqual(['ada'])
     for (const link of stalled) link.hangUp()
     rig.answer(0)
-    expect(servedUsers()).toEqual(['ada', 'shop'])
+    expect(rig.servedUsers).toEqual(['ada', 'shop'])
     rig.answer(1)
     expect(rig.door.context.budget.usedBytes).toBe(0)
   })

@@ -1,5 +1,6 @@
 // A client that speaks the Kafka protocol as bytes to one node of a `TestCluster`. It never retries or looks for a leader.
 
+import type { ByteLink } from '@quorate/client/testing'
 import { type Chunks, chunksOf, decodeBatch, splitBatches } from '@quorate/protocol'
 import {
   type ApiName,
@@ -19,6 +20,11 @@ export interface PendingResponse<Api extends ApiName> {
 /** Returns the name of the simulated node that has this IP address. */
 export function nodeAt(host: string): string {
   return `n${host.split('.').at(-1)}`
+}
+
+/** Returns the first message of OAUTHBEARER. */
+export function bearerMessage(token: string): string {
+  return `n,,\x01auth=Bearer ${token}\x01\x01`
 }
 
 export class KafkaTestClient {
@@ -91,6 +97,24 @@ export class KafkaTestClient {
     this.request('SaslHandshake', { mechanism: 'PLAIN' })
     return this.request('SaslAuthenticate', { authBytes: Buffer.from(`\0${user}\0${password}`) })
       .errorCode
+  }
+
+  /** Logs in with OAUTHBEARER, or renews the login. Returns the error code. */
+  logInWithToken(token: string): number {
+    this.request('SaslHandshake', { mechanism: 'OAUTHBEARER' })
+    const first = this.request('SaslAuthenticate', { authBytes: Buffer.from(bearerMessage(token)) })
+    if (first.authBytes.byteLength === 0) return first.errorCode
+    return this.request('SaslAuthenticate', { authBytes: Uint8Array.of(1) }).errorCode
+  }
+
+  /** Starts TLS with a certificate from `simulatedClientCertificate`. It must be the first call. */
+  presentCertificate(cert: string): void {
+    let isSecured = false
+    const link = this.#link as ByteLink
+    link.secure!({ ca: undefined, cert }, () => {
+      isSecured = true
+    })
+    this.#cluster.until('the TLS handshake has ended', () => isSecured)
   }
 
   /** Returns the name of the node that coordinates a group or, with `keyType` 1, a transactional id. */
