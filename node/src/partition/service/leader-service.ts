@@ -13,7 +13,6 @@ import type { CancellableScope } from '../../scheduling/cancellable-scope.ts'
 import type { LogEntry } from '../../storage/log/log-entry.ts'
 import type { Storage } from '../../storage/storage.ts'
 import type { BatchDecoder } from '../decoding/batch-decoder.ts'
-import type { DiskCaps } from '../intake/disk-caps.ts'
 import type { BatchAdmission } from '../machine/admission.ts'
 import type { ApplyResult, PartitionMachine } from '../machine/machine.ts'
 
@@ -55,7 +54,11 @@ export interface LeaderContext {
   readonly machine: PartitionMachine
   /** Says why new records cannot be stored, on this node or on a quorum of the partition's replicas. */
   readonly storage: Pick<Storage, 'writable'>
-  readonly diskCaps: Pick<DiskCaps, 'isExceeded' | 'tryAdmit'>
+  /** Applies the disk quota of the user who has set a schedule (see intake/disk-caps.ts). */
+  readonly diskCaps: {
+    isExceeded(user: string | undefined): boolean
+    tryAdmit(user: string | undefined, bytes: number): boolean
+  }
   readonly decoder: BatchDecoder
   readonly probe: NodeProbe
   readonly clock: Clock
