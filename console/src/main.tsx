@@ -4,6 +4,7 @@ import './styles/base.css'
 import './styles/layout.css'
 import './styles/components.css'
 import { render } from 'preact'
+import { finishSignIn } from './api/sign-in.ts'
 import { App } from './app/app.tsx'
 
-render(<App />, document.getElementById('app')!)
+void finishSignIn().then(() => render(<App />, document.getElementById('app')!))

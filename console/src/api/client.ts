@@ -59,6 +59,9 @@ export const isConnected: StateStore<boolean> = new StateStore(true)
 /** Counts the requests that were refused for lack of a login. */
 export const loginRefusals: StateStore<number> = new StateStore(0)
 
+/** Every request to the API waits for `ready`, which renews the login if that is due. It never rejects. */
+export const login = { ready: (): Promise<void> => Promise.resolve() }
+
 /** How long a request may take. A node answers sooner unless it is frozen or unreachable. */
 const timeoutMs = { read: 12_000, change: 40_000 }
 
@@ -98,6 +101,7 @@ export async function fetchJson<Value>(
   body?: object,
   signal?: AbortSignal,
 ): Promise<Value> {
+  if (url.startsWith('api/v1/')) await login.ready()
   const isRead = method === 'GET'
   const timeout = AbortSignal.timeout(isRead ? timeoutMs.read : timeoutMs.change)
   let response: Response

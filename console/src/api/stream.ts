@@ -1,7 +1,7 @@
 // Follows a stream of server-sent events while the page is visible, and resumes it after a failure.
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { useStore } from '../store.ts'
-import { ApiError, type Arguments, type Reply, requestOf } from './client.ts'
+import { ApiError, type Arguments, login, type Reply, requestOf } from './client.ts'
 import { isVisible } from './load.ts'
 
 type StreamId = 'tailRecords' | 'streamChanges'
@@ -36,11 +36,15 @@ export function useStream<Id extends StreamId>(
   useEffect(() => {
     if (!isActive) return undefined
     let after: string | undefined
-    let source: EventSource
+    let isFirst = true
+    let isStopped = false
+    let source: EventSource | undefined
     let timer: number | undefined
     let pauseMs = reopenMs.first
     // A browser gives up after an HTTP error and waits for seconds after others, so the stream is reopened here.
-    const open = (): void => {
+    const open = async (): Promise<void> => {
+      await login.ready()
+      if (isStopped) return
       source = new EventSource(
         requestOf(id, { ...latest.current.given, ...(after !== undefined && { after }) }).url,
       )
@@ -51,24 +55,30 @@ export function useStream<Id extends StreamId>(
           setError(undefined)
         }, openAfterMs)
       }
-      source.addEventListener('failure', ({ data }) =>
-        setError(new ApiError(JSON.parse(data).error.message, 400, undefined, false)),
-      )
+      source.addEventListener('failure', ({ data, lastEventId }) => {
+        const { code, message } = JSON.parse(data).error
+        after = lastEventId || after
+        // A stream ends with the cookie that has opened it, although the browser may have a newer one by now.
+        if (code !== 'QUORATE_AUTHENTICATION')
+          setError(new ApiError(message, 400, undefined, false))
+      })
       source.onmessage = ({ data, lastEventId }) => {
-        latest.current.onReply(JSON.parse(data), after === undefined)
+        latest.current.onReply(JSON.parse(data), isFirst)
+        isFirst = false
         after = lastEventId
       }
       source.onerror = () => {
-        source.close()
+        source?.close()
         clearTimeout(timer)
         setIsOpen(false)
         timer = setTimeout(open, pauseMs)
         pauseMs = Math.min(2 * pauseMs, reopenMs.longest)
       }
     }
-    open()
+    void open()
     return () => {
-      source.close()
+      isStopped = true
+      source?.close()
       clearTimeout(timer)
       setIsOpen(false)
     }

@@ -24,6 +24,7 @@ export function App(): VNode {
       </main>
     )
   }
-  if (current.locked && current.user === undefined) return <Login />
+  if (current.locked && current.user === undefined)
+    return <Login offersSignIn={current.signIn === true} />
   return <Shell key={current.user} session={current} />
 }

@@ -83,7 +83,8 @@ export function Shell({ session }: { session: Session }): VNode {
   )
 }
 
-function SidebarFoot({ session: { user, role, node, version } }: { session: Session }): VNode {
+function SidebarFoot({ session }: { session: Session }): VNode {
+  const { user, role, certificate, node, version } = session
   const other = useStore(theme) === 'dark' ? 'Light' : 'Dark'
   const [error, setError] = useState<Error>()
   return (
@@ -96,7 +97,7 @@ function SidebarFoot({ session: { user, role, node, version } }: { session: Sess
         <Icon name="theme" />
         {other} theme
       </button>
-      {user !== undefined && (
+      {user !== undefined && !certificate && (
         <button type="button" onClick={() => logOut().catch(setError)}>
           <Icon name="logout" />
           Log out
@@ -108,6 +109,7 @@ function SidebarFoot({ session: { user, role, node, version } }: { session: Sess
           <span>
             Logged in as {user}
             {role && ` (${role})`}
+            {certificate && ' by a client certificate'}
           </span>
         )}
         {node !== undefined && (
