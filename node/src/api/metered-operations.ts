@@ -13,6 +13,9 @@ export interface Metering {
 const sends: Metering = { direction: 'produce', mayWait: true }
 const reads: Metering = { direction: 'consume', mayWait: true }
 
+/** `+GET` is refused once its user needs this long to pay for earlier reads. It could otherwise be repeated without limit. */
+export const leasedValueDebtMsMax = 30_000
+
 export const meteredOperations: { readonly [Each in Verb]?: Metering } = {
   produce: sends,
   send: sends,

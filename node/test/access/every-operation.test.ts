@@ -1,7 +1,8 @@
 // Tries every operation on a locked cluster with no right, with each needed right missing, and with exactly the
-// needed ones, at a partition's leader and at another node. The rights are written down here a second time, so
+// needed ones, at a partition's leader and at another node, and with three kinds of login. The rights are written down here a second time, so
 // that a mistake in the table of operations shows. A new operation does not compile until it has a row.
 // Guarantee 62.
+import { verifyingCertificate } from '@quorate/laboratory/simulator/devices/simulated-tls'
 import {
   apiSubject,
   chunksOf,
@@ -47,7 +48,8 @@ let ids: { orders: number; invoices: number; queue: number }
 let billing: JoinedTopic
 
 beforeAll(() => {
-  rig = new RightsRig(3).lock()
+  rig = new RightsRig(3, { issuer: true }).lock()
+  rig.cluster.certificate = verifyingCertificate
   const [orders, invoices] = [rig.create('orders'), rig.create('invoices')]
   billing = rig.join('billing', 'orders')
   ids = { orders, invoices, queue: rig.bury('billing', 'orders') }
@@ -472,13 +474,17 @@ function tryAt(node: string, isLeader: boolean, verb: Verb, each: Case): void {
 }
 
 test.each(Object.keys(table) as SubjectVerb[])(
-  '%s needs exactly its rights at every node',
+  '%s needs exactly its rights at every node, however its user has logged in',
   (verb) => {
     const leader = rig.leaderOf('orders')
     const other = rig.cluster.names.find((name) => name !== leader)!
     rig.join('audit', 'logs.*')
     for (const each of table[verb]) {
+      rig.loginKind = 'certificate'
       tryAt(leader, true, verb, each)
+      rig.loginKind = 'oidc'
+      tryAt(leader, true, verb, each)
+      rig.loginKind = 'token'
       tryAt(other, false, verb, each)
     }
   },

@@ -1,5 +1,6 @@
 // A simulated cluster with users, and clients that say exactly what a test wants. A user is named by its rights,
 // such as `produce orders` or `monitor`, and is created when a test first asks for it.
+import { simulatedClientCertificate } from '@quorate/laboratory/simulator/devices/simulated-tls'
 import {
   apiSubject,
   type Chunks,
@@ -27,6 +28,9 @@ import { type Answer, batchOf, type TestClient } from '../node/client.ts'
 import { TestCluster, type TestClusterOptions } from '../node/cluster.ts'
 
 export const refused = 'QUORATE_PERMISSION'
+
+/** How a user logs in: with a token of the cluster, a token of the issuer, or a client certificate. */
+export type LoginKind = 'token' | 'oidc' | 'certificate'
 
 /** One connection of one user. */
 export class Login {
@@ -130,6 +134,9 @@ export class RawSession {
 export class RightsRig {
   readonly cluster: TestCluster
   readonly owner: Login
+  /** How the users that are added from now on log in. The cluster must support that kind of login. */
+  loginKind: LoginKind = 'token'
+  readonly #kinds = new Map<string, LoginKind>()
   readonly #users = new Map<string, string>()
   readonly #logins = new Map<string, Login>()
   #count = 0
@@ -158,20 +165,30 @@ export class RightsRig {
     const words = rights.map((right) => right.split(' '))
     const grant = words.flatMap(([right, on]) => (on === undefined ? [] : { right, on }))
     const role = words.find(({ length }) => length === 1)?.[0]
-    this.owner.call('user-set', {
-      name,
-      create: true,
-      role,
-      grant,
-      credential: tokenVerifier(name),
-    })
+    const credential = {
+      token: tokenVerifier(name),
+      oidc: { kind: 'oidc', claim: 'sub', value: name },
+      certificate: { kind: 'certificate', id: `spiffe://test/${name}` },
+    }[this.loginKind]
+    this.#kinds.set(name, this.loginKind)
+    this.owner.call('user-set', { name, create: true, role, grant, credential })
     return name
   }
 
   connect(user: string, node: string): Login {
     const asOwner = ownerLogin([this.cluster.plan.secret], () => 'nonce', false)
-    const client = this.cluster.client(node, (info) =>
-      user === '$owner' ? asOwner(info, '')!.fields : { auth_token: user },
+    const kind = this.#kinds.get(user)
+    if (kind === 'certificate') {
+      const certificate = simulatedClientCertificate({ uris: [`spiffe://test/${user}`] })
+      return new Login(
+        user,
+        node,
+        this.cluster.client(node, () => ({}), certificate),
+      )
+    }
+    const token = kind === 'oidc' ? this.cluster.issuer.issue({ sub: user }, 86_400_000) : user
+    const client = this.cluster.client(node, (info, exporter) =>
+      user === '$owner' ? asOwner(info, exporter)!.fields : { auth_token: token },
     )
     return new Login(user, node, client)
   }
@@ -179,9 +196,9 @@ export class RightsRig {
   /** Returns a connection of a user with exactly these rights. Tests share both, and must not change the user. */
   as(rights: readonly string[], node = 'n1'): Login {
     const key = [...new Set(rights)].sort().join()
-    const user =
-      key === 'owner' ? '$owner' : (this.#users.get(key) ?? this.addUser(key ? key.split(',') : []))
-    this.#users.set(key, user)
+    const known = key === 'owner' ? '$owner' : this.#users.get(`${this.loginKind} ${key}`)
+    const user = known ?? this.addUser(key ? key.split(',') : [])
+    this.#users.set(`${this.loginKind} ${key}`, user)
     const login = this.#logins.get(`${user} ${node}`) ?? this.connect(user, node)
     this.#logins.set(`${user} ${node}`, login)
     return login

@@ -1,5 +1,5 @@
 // Fuzzes everything that a locked node parses before a login: the NATS parser, the options of CONNECT, NKeys,
-// the owner's proof and a peer's hello. For a longer search with other cases, run:
+// an issuer's token, the owner's proof and a peer's hello. For a longer search with other cases, run:
 //   FUZZ_RUNS=200000 PROPERTY_SEED=7 npx vitest run node/test/doors/before-login
 
 import { QuorateError } from '@quorate/protocol'
@@ -9,7 +9,7 @@ import { expect, test } from 'vitest'
 import { ownerField, ownerLogin } from '../../src/access/owner.ts'
 import { judgeHello, type MeshSelf, makeHello } from '../../src/mesh/handshake.ts'
 import type { MeshAcceptor } from '../../src/mesh/inbox.ts'
-import { connectLine, GuardedDoor, nkey, secrets, signed } from './guarded-door.ts'
+import { connectLine, GuardedDoor, issuerAt, nkey, secrets, signed } from './guarded-door.ts'
 
 const numRuns = Number(process.env['FUZZ_RUNS'] ?? 300)
 const timeout = 30_000 + 20 * numRuns
@@ -70,10 +70,14 @@ const helloFields = [
   'level',
   'folderLevel',
 ]
+/** It is longer than any other line may be. */
+const issued = issuerAt(() => 0).issue({ sub: 'job', padding: 'x'.repeat(3500) }, 60_000)
 const rightLogins: readonly RightLogin[] = [
   { who: 'ada', fields: { user: 'ada', pass: secrets.chosen }, essential: ['user', 'pass'] },
   { who: 'shop', fields: { user: 'shop', pass: secrets.generated }, essential: ['user', 'pass'] },
   { who: 'script', fields: { auth_token: secrets.token }, essential: ['auth_token'] },
+  { who: 'job', fields: { auth_token: issued }, essential: ['auth_token'] },
+  { who: 'job', fields: { user: 'job', pass: issued }, essential: ['pass'] },
   {
     who: 'device',
     fields: { nkey, sig: signed(nonce).toString('base64url') },
@@ -93,7 +97,7 @@ const rightLogins: readonly RightLogin[] = [
 
 /** Sends the bytes to a new locked door in pieces, and returns who was admitted. It checks that nothing else went wrong. */
 function admitted(bytes: Uint8Array, pieceBytes = bytes.byteLength): (string | undefined)[] {
-  const door = new GuardedDoor({ acceptor })
+  const door = new GuardedDoor({ acceptor, hasIssuer: true })
   const { memory } = door
   const { link } = door.greeted()
   for (let start = 0; start < bytes.byteLength; start += pieceBytes) {
@@ -104,7 +108,8 @@ function admitted(bytes: Uint8Array, pieceBytes = bytes.byteLength): (string | u
   expect(link.ended || link.destroyed).toBe(who.length === 0)
   expect(memory.log.records.filter(({ level }) => level === 'error')).toEqual([])
   const told = JSON.stringify(memory.log.records) + link.heard()
-  for (const secret of Object.values(secrets)) expect(told).not.toContain(secret)
+  for (const secret of [...Object.values(secrets), issued.slice(40, 80)])
+    expect(told).not.toContain(secret)
   link.hangUp()
   expect([memory.door.connections, memory.door.monitored(0).context.strangers.size]).toEqual([0, 0])
   return who
@@ -120,6 +125,9 @@ const oddValue = fc.oneof(
     '__proto__',
     'constructor',
     '\ud800',
+    'job',
+    'eyJh.e30.',
+    'eyJ'.padEnd(17_000, 'a.'),
     'x'.repeat(3000),
     2 ** 53,
     [''],

@@ -2,6 +2,8 @@
 // of simulated time.
 
 import { createHash, generateKeyPairSync, pbkdf2Sync, sign } from 'node:crypto'
+import { keyedRandom } from '@quorate/actors'
+import { SimulatedIssuer } from '@quorate/laboratory/simulator/devices/simulated-issuer'
 import { encodePublicNkey, type Verifier } from '@quorate/protocol/private'
 import { Audit } from '../../src/access/audit.ts'
 import { Guard } from '../../src/access/guard.ts'
@@ -41,6 +43,9 @@ export const shop = user('shop', 2, passwordVerifier(secrets.generated, salt, tr
 })
 export const script = user('script', 3, tokenVerifier(secrets.token))
 export const device = user('device', 4, { kind: 'nkey', publicKey: nkey })
+export const job = user('job', 5, { kind: 'oidc', claim: 'sub', value: 'job' }, { role: 'admin' })
+export const team = user('a-team', 6, { kind: 'oidc', claim: 'groups', value: 'team' })
+export const pod = user('pod', 7, { kind: 'certificate', id: 'spiffe://test/pod' })
 export const everybody = [ada, shop, script, device]
 
 /** The real hashes of the right passwords. Wrong ones get a cheap hash, which is just as wrong. */
@@ -54,11 +59,24 @@ const hashes = new Map<string, Uint8Array>(
 export interface GuardedOptions extends MemoryDoorOptions {
   /** The default is `locked`. A `strict` node has an unlocked table. */
   readonly mode?: 'open' | 'auditing' | 'locked' | 'unknown' | 'strict'
+  /** Makes the door trust the tokens of its `issuer`, and adds the users that log in by a token or a certificate. */
+  readonly hasIssuer?: boolean
+}
+
+/** Returns an issuer whose clock is the simulated time `nowMs`. */
+export function issuerAt(nowMs: () => number): SimulatedIssuer {
+  return new SimulatedIssuer({
+    get nowMs() {
+      return nowMs()
+    },
+    random: keyedRandom('issuer'),
+  })
 }
 
 export class GuardedDoor {
   readonly memory: MemoryDoor
   readonly current: CurrentAccess
+  readonly issuer: SimulatedIssuer
   /** The passwords that have been hashed, in order. */
   readonly hashed: string[] = []
   accepted: string[] = [secrets.cluster]
@@ -67,10 +85,12 @@ export class GuardedDoor {
   isStalled = false
   #index = 0
 
-  constructor({ mode = 'locked', ...options }: GuardedOptions = {}) {
+  constructor({ mode = 'locked', hasIssuer, ...options }: GuardedOptions = {}) {
+    this.issuer = issuerAt(() => this.memory.simulation.nowMs)
+    const users = hasIssuer ? [...everybody, job, team, pod] : everybody
     this.current = new CurrentAccess(undefined, mode === 'strict')
     this.hasCertificate = mode === 'strict'
-    if (mode !== 'unknown') this.change(mode === 'open' ? [] : everybody, mode === 'locked')
+    if (mode !== 'unknown') this.change(mode === 'open' ? [] : users, mode === 'locked')
     this.memory = new MemoryDoor({
       otherNodes: () => ['10.0.0.2:4222'],
       ...options,
@@ -81,6 +101,7 @@ export class GuardedDoor {
           host,
           secrets: { proven: () => this.accepted[0]!, accepted: () => this.accepted },
           nonce: () => 'key',
+          tokenVerifier: hasIssuer ? this.issuer.verifier(host) : undefined,
           hashPassword: (password, salt, done) => {
             this.hashed.push(password)
             const hash =

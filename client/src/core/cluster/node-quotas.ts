@@ -13,7 +13,7 @@ const directions: Record<RateDirection, { subjects: readonly string[]; slowed: s
 }
 
 /** A node counts as slowing the client for this long after it has said so. */
-const slowedForMs = 2_500
+export const slowedForMs = 2_500
 /** A producer may have the bytes of this much time in flight at a node, so that few of its requests wait there. */
 const windowMs = 500
 /** The largest window. It is half of what a node keeps waiting for one user. */

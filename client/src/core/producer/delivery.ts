@@ -86,6 +86,15 @@ export class Delivery {
     this.#window.endTurn()
   }
 
+  /** Returns true if the lane waits for nothing but the user's produce rate. */
+  isThrottled(lane: Lane, nowMs: number): boolean {
+    const address = this.#parts.routing.leader(lane.topicId, lane.partition)?.address
+    if (lane.idle || address === undefined || !this.#window.isSlowed(address, nowMs)) return false
+    const { lastError } = lane
+    const lacksRoom = lastError instanceof QuorateError && lastError.code === 'QUORATE_OVERLOADED'
+    return lastError === undefined || lacksRoom
+  }
+
   /** Resends all of the lane's unsettled batches, because its partition has a new leader or a new term. */
   leaderChanged(lane: Lane): void {
     lane.resendAll()
@@ -274,8 +283,9 @@ export class Delivery {
     if (this.#closed) return
     const results = reply === undefined ? undefined : writeResults(reply, batches)
     const isStored = results?.every((each) => each.error === undefined && !each.duplicate) === true
-    this.#window.end(attempt.address, byteLength, results?.[0]?.error === 'QUORATE_OVERLOADED')
-    this.#gate.end(attempt, isStored, this.#parts.environment.host.monotonicMs())
+    const nowMs = this.#parts.environment.host.monotonicMs()
+    this.#window.end(attempt.address, byteLength, results, nowMs)
+    this.#gate.end(attempt, isStored, nowMs)
     for (let index = 0; index < batches.length; index += 1) {
       const batch = batches[index]!
       batch.attempts -= 1

@@ -490,14 +490,9 @@ export class ProducerCore {
    * far longer than that timeout, and the senders then feel backpressure instead of losing their records.
    */
   #spareThrottled(nowMs: number): void {
-    const { connections, routing } = this.#parts
-    if (!connections.quotas.isSlowing('produce')) return
+    if (!this.#parts.connections.quotas.limitsSends) return
     for (const lane of this.#lanes()) {
-      const address = routing.leader(lane.topicId, lane.partition)?.address
-      if (address === undefined || !connections.quotas.isSlowing('produce', address)) continue
-      const { lastError } = lane
-      const isCrowded = lastError instanceof QuorateError && lastError.code === 'QUORATE_OVERLOADED'
-      if (lane.idle || (lastError !== undefined && !isCrowded)) continue
+      if (!this.#delivery.isThrottled(lane, nowMs)) continue
       lane.sparedUntilMs = nowMs + this.#settings.deliveryTimeoutMs + throttleCheckMs
       this.#acknowledgedMs = nowMs
     }

@@ -1,7 +1,8 @@
 // Limits the bytes that a producer has in flight at each node while its user has a produce rate. The other records stay
 // in the producer's buffer, where they cause backpressure, instead of waiting in the node's memory. Without a rate,
 // nothing is limited.
-import type { NodeQuotas } from '../cluster/node-quotas.ts'
+import type { WriteResult } from '@quorate/protocol'
+import { type NodeQuotas, slowedForMs } from '../cluster/node-quotas.ts'
 import type { Lane } from './lane.ts'
 
 /** After a refusal, the window grows by this share of the bytes that are stored. */
@@ -14,6 +15,8 @@ interface NodeWindow {
   plannedBytes: number
   /** A limit below the one that follows from the rate. It applies if the user's connections exhaust the node's room. */
   bytesMax: number
+  /** When the node last answered while lanes were waiting for the window. */
+  crowdedMs: number
   /** The lanes that wait until a request to this node ends. */
   readonly waiting: Set<Lane>
 }
@@ -62,12 +65,28 @@ export class QuotaWindow {
     this.#nodeAt(address).bytes += bytes
   }
 
-  /** `isOverloaded` says that the node has refused the bytes for lack of room. */
-  end(address: string, bytes: number, isOverloaded: boolean): void {
+  /**
+   * Returns true if records for this node wait because of the rate. On a slow path, the window can hold them back although
+   * the node makes no request wait.
+   */
+  isSlowed(address: string, nowMs: number): boolean {
+    const isCrowded = nowMs - this.#nodeAt(address).crowdedMs < slowedForMs
+    return isCrowded || this.#quotas.isSlowing('produce', address)
+  }
+
+  /** `results` is undefined if the request has had no answer. */
+  end(
+    address: string,
+    bytes: number,
+    results: readonly WriteResult[] | undefined,
+    nowMs: number,
+  ): void {
     const node = this.#nodeAt(address)
+    if (results !== undefined && node.waiting.size > 0) node.crowdedMs = nowMs
+    const isOverloaded = results?.[0]?.error === 'QUORATE_OVERLOADED'
     node.bytes -= bytes
-    const isCrowded = isOverloaded && this.#quotas.isSlowing('produce', address)
-    node.bytesMax = isCrowded ? 0 : node.bytesMax + bytes * growth
+    const lacksRoom = isOverloaded && this.#quotas.isSlowing('produce', address)
+    node.bytesMax = lacksRoom ? 0 : node.bytesMax + bytes * growth
     this.#release(node)
   }
 
@@ -79,7 +98,13 @@ export class QuotaWindow {
   #nodeAt(address: string): NodeWindow {
     let node = this.#nodes.get(address)
     if (node === undefined) {
-      node = { bytes: 0, plannedBytes: 0, bytesMax: Number.POSITIVE_INFINITY, waiting: new Set() }
+      node = {
+        bytes: 0,
+        plannedBytes: 0,
+        crowdedMs: Number.NEGATIVE_INFINITY,
+        bytesMax: Number.POSITIVE_INFINITY,
+        waiting: new Set(),
+      }
       this.#nodes.set(address, node)
     }
     return node

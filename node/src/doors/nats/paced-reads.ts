@@ -6,7 +6,7 @@
 import { QuorateError, type Verb } from '@quorate/protocol'
 import type { ReplyOf } from '@quorate/protocol/private'
 import type { ConnectedCaller } from '../../api/caller.ts'
-import { meteredOperations } from '../../api/metered-operations.ts'
+import { leasedValueDebtMsMax, meteredOperations } from '../../api/metered-operations.ts'
 import type { ApiCall, Dispatch } from '../../api/request.ts'
 import { limits } from '../../limits/limits.ts'
 import type { DoorContext } from './door-context.ts'
@@ -65,6 +65,9 @@ export class PacedReads {
   /** Dispatches a request, at once unless it is a read that must wait. */
   serve<Each extends Verb>(call: ApiCall<Each>, dispatch: Dispatch): void {
     const metering = meteredOperations[call.verb]
+    const readsValue = isCallOf('ack', call) && (call as ApiCall<'ack'>).body.kind === 'value'
+    if (readsValue && this.#context.quotas.delayMs(this.#caller, 'consume') > leasedValueDebtMsMax)
+      throw overConsumeRate()
     if (metering?.direction !== 'consume' || !metering.mayWait) {
       dispatch(call)
       return
@@ -73,7 +76,8 @@ export class PacedReads {
     this.#caller.admitsRecord = isLimited ? this.#admits : undefined
     if (!isLimited || call.verb === 'take') dispatch(call)
     else if (isCallOf('fetch', call)) this.#fetch(call, dispatch)
-    else if (isCallOf('next', call)) this.#lease<'next'>(call, dispatch, limits.plainWaitMs, undefined)
+    else if (isCallOf('next', call))
+      this.#lease<'next'>(call, dispatch, limits.plainWaitMs, undefined)
     else if (isCallOf('receive', call)) {
       const waitMs = Math.max(call.body.waitMs ?? limits.plainWaitMs, turnMs)
       this.#lease<'receive'>(call, dispatch, waitMs, { messages: [] })
