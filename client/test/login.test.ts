@@ -11,6 +11,7 @@ import { readCredentials, type SecretLogin } from '@quorate/protocol/private'
 import { afterAll, describe, expect, test, vi } from 'vitest'
 import { parseServers } from '../src/common/servers.ts'
 import { clientCore } from '../src/connect-with.ts'
+import { tokenSource } from '../src/host/login.io.ts'
 import { securityOf } from '../src/security.io.ts'
 import { type ByteNetwork, byteLinkOpener } from '../src/transport/byte-link.ts'
 import type { LinkSecurity } from '../src/transport/handshake.ts'
@@ -220,6 +221,30 @@ describe('a login', () => {
     expect(node.secured).toContain('"auth_token":"new"')
   })
 
+  test('takes the token file beside a credentials file, and keeps its token while it is empty', () => {
+    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    fs.writeFileSync(join(folder, 'token'), 'first\n')
+    const { node, open } = scripted(given({ credentials: saved({ tokenFile: 'token' }) }), offered)
+    for (const content of ['second', '']) {
+      fs.writeFileSync(join(folder, 'token'), content)
+      open()
+    }
+    expect(node.secured.match(/(?<="auth_token":")\w+/g)).toEqual(['second', 'second'])
+    expect(warned.mock.calls).toMatchObject([[expect.stringContaining('an empty text'), {}]])
+    warned.mockRestore()
+  })
+
+  test.each([
+    [() => undefined, 'returned undefined'],
+    [async () => ({ access_token: 'hunter2' }), 'of type object'],
+    [() => 'Bearer hunter2', 'several words'],
+    [() => JSON.parse('{'), 'failed: .*JSON'],
+    [() => Promise.reject(new Error('fetch failed', { cause: new Error('refused') })), 'refused'],
+  ])('by the token function %s fails with "%s"', async (give, says) => {
+    const error = await new Promise(tokenSource(give))
+    expect(String(error)).toMatch(new RegExp(`^(?!.*hunter2)Error: the token function .*${says}`))
+  })
+
   test('does not show in the error if the other end repeats it', () => {
     const { node, open } = scripted(given(token), offered)
     node.answer = 'CONNECT {"auth_token":"hunter2"}\r\n'
@@ -231,6 +256,11 @@ describe('a login', () => {
     ['n1', { ...token, user: 'a', password: 'b' }, 'only one of password and token'],
     ['n1', { credentials: '{ "token": "hunter2" }' }, 'not its content'],
     ['n1', { nkeySeed: 'hunter2' }, 'begin with SU'],
+    ['n1', { token: () => 'hunter2', tokenFile: 'token' }, 'only one of token and tokenFile'],
+    ['n1', { token: Promise.resolve('hunter2') }, 'pass the function itself'],
+    ['n1', { tokenFile: 'eyJa.hunter2.b' }, 'not its content'],
+    ['n1', { tokenFile: 'no-such-token' }, 'no-such-token does not exist'],
+    ['n1', { tls: { keyFile: 'tls.key' } }, 'tls.keyFile needs a certFile'],
     ['n1', { tls: { ca: 'ca.pem' } }, 'not its path'],
     ['n1', { tls: { rejectUnauthorized: false } }, "no option 'rejectUnauthorized'"],
     ['tls://n1', { tls: false }, 'tls is false, but'],
@@ -256,6 +286,8 @@ describe('a credentials file', () => {
     [{ pass: 'hunter2' }, 'has no password, token or nkeySeed'],
     [{ password: 'hunter2' }, 'password needs a user'],
     [{ token: ['hunter2'] }, 'token must be a non-empty string'],
+    ['eyJa.hunter2.b', 'names this file as tokenFile'],
+    [{ certFile: '-----BEGIN hunter2' }, 'certFile must be the path of a file'],
     [{ ...token, servers: 'hunter2' }, 'servers must be an array'],
     [{ ...token, ca: 'hunter2' }, 'ca must be a certificate'],
   ])('with %j is refused without being quoted', (wrong, says) => {

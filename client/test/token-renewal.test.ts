@@ -106,6 +106,7 @@ function scene({ wallOffsetMs = 0, canRelogIn = true } = {}) {
 
 const undisturbed = { dials: 2, expired: 0 }
 
+// Guarantee 98.
 describe('connections outlast their tokens', () => {
   test.each([0, 3 * hour, -3 * hour])(
     'with one call for all of them at each half of a lifetime, if the clock is off by %i ms',

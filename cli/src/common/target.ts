@@ -164,7 +164,7 @@ function adviceFor(
       return `check that ${source} belongs to the cluster ${place}; also check that the cluster secret has not been rotated since it was written`
     }
     if (external !== undefined) {
-      return `check the ${external} that ${source} names; quorate user list --plan FILE shows which certificates and claims the users have`
+      return `check the ${external} that ${source} names; quorate user ls --plan FILE shows which certificates and claims the users have`
     }
     return `check that ${source ?? 'QUORATE_SERVER'} has current credentials; an admin can issue new ones with quorate user rotate ${user ?? 'USER'} --out FILE, and --plan FILE or --data DIR does that without a password`
   }

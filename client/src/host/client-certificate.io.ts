@@ -77,5 +77,5 @@ function suspicion({ validFrom, validTo, keyUsage }: X509Certificate): string {
   if (keyUsage?.includes(clientAuthentication) === false) {
     return 'It is not for clients, because its extended key usage lacks clientAuth'
   }
-  return "Compare the issuer with the node's --client-ca, and the other names with `quorate user list`"
+  return "Compare the issuer with the node's --client-ca, and the other names with `quorate user ls`"
 }

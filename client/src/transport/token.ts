@@ -41,7 +41,7 @@ export class Token {
     const advice =
       this.expiresMs <= nowMs
         ? 'It has expired, unless the clock of this machine is wrong'
-        : "Compare these claims with the node's --oidc-issuer and --oidc-audience, and with `quorate user list`"
+        : "Compare these claims with the node's --oidc-issuer and --oidc-audience, and with `quorate user ls`"
     return `(${facts.join(', ')}, exp ${expiry}). ${advice}; the node logs the cause as audit.login-failed`
   }
 }

@@ -6,6 +6,8 @@ import { join, resolve } from 'node:path'
 import { PlannedCluster, quorate, runCommand, temporaryFolder } from 'quorate/laboratory'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { stageComplete } from '../../../../scripts/pack/complete.ts'
+import { ClientCertificates } from '../../../src/process/client-certificates.ts'
+import { TestIssuer } from '../../../src/process/test-issuer.ts'
 import { startNats } from '../../../src/stock-clients/nats-server.ts'
 import { mainCalls } from '../../support/main-calls.ts'
 import { needs, runtimeCommands } from '../../support/needs.ts'
@@ -26,7 +28,7 @@ const nkey = {
 }
 let cluster: PlannedCluster
 
-/** Gives the node of `locked` a certificate, starts it, adds two users and locks it. */
+/** Gives the node of `locked` a certificate, starts it, adds its users and locks it. */
 async function secure(locked: PlannedCluster, credentials: string): Promise<void> {
   const node = locked.node('n1')
   const command = async (...words: string[]) => {
@@ -40,6 +42,8 @@ async function secure(locked: PlannedCluster, credentials: string): Promise<void
   await command('topic', 'create', 'orders', '--partitions', '1')
   await command('user', 'add', 'shop', '--role', 'admin', '--out', credentials)
   await command('user', 'add', 'keyed', '--produce', 'orders', '--nkey', nkey.user)
+  await command('user', 'add', 'mesh', '--produce', 'orders', '--certificate', 'CN=client')
+  await command('user', 'add', 'service', '--produce', 'orders', '--oidc', 'sub=service')
   await command('cluster', 'lock', '--yes', '--force')
 }
 
@@ -57,6 +61,8 @@ test('the main calls work under fake timers that nobody advances', async () => {
 describe('the published package', needs('runtimes', 'nats-server'), () => {
   let project: string
   let locked: PlannedCluster
+  let issuer: TestIssuer
+  let certificates: ClientCertificates
   let nats: Awaited<ReturnType<typeof startNats>>
 
   beforeAll(async () => {
@@ -73,7 +79,7 @@ describe('the published package', needs('runtimes', 'nats-server'), () => {
       symlinkSync(join(repository, scope), join(project, scope))
     }
     writeFileSync(join(project, 'package.json'), '{ "type": "module" }\n')
-    for (const name of ['main', 'secure', 'fabric']) {
+    for (const name of ['main', 'secure', 'fabric', 'login']) {
       const source = readFileSync(
         join(import.meta.dirname, `../../support/${name}-calls.ts`),
         'utf8',
@@ -82,12 +88,21 @@ describe('the published package', needs('runtimes', 'nats-server'), () => {
       writeFileSync(join(project, `${name}.js`), `${stripTypeScriptTypes(source)}\n${call}\n`)
     }
     nats = await startNats({ servers: 1 })
-    locked = await PlannedCluster.format({ nodes: 1, arguments: ['--fabric', nats.urls[0]!] })
+    issuer = await TestIssuer.start()
+    certificates = await ClientCertificates.create(join(project, 'clients'))
+    const flags = [
+      `--fabric=${nats.urls[0]}`,
+      `--client-ca=${certificates.caFile}`,
+      `--oidc-issuer=${issuer.url}`,
+      `--oidc-audience=${issuer.audience}`,
+    ]
+    locked = await PlannedCluster.format({ nodes: 1, arguments: flags })
     await secure(locked, join(project, 'shop.json'))
   }, 150_000)
   afterAll(async () => {
     await locked?.stop()
     await nats?.stop()
+    await issuer?.stop()
     rmSync(project, { recursive: true, force: true })
   })
 
@@ -138,6 +153,18 @@ describe('the published package', needs('runtimes', 'nats-server'), () => {
         file: 'sent',
         wrongName: 'not valid for',
       })
+    })
+
+    test('logs in with a certificate, and renews a token, directly and over a fabric', async () => {
+      const { clientId, clientSecret } = issuer.addClient('service', { lifetimeSeconds: 3 })
+      const settings = JSON.stringify({
+        ...(await certificates.issue({ viaIntermediate: true })),
+        caFile: join(locked.folder, 'ca.pem'),
+        tokenEndpoint: issuer.tokenEndpoint,
+        authorization: `Basic ${btoa(`${clientId}:${clientSecret}`)}`,
+      })
+      const results = await run('login.js', locked.node('n1').address, nats.urls[0]!, settings)
+      expect(results).toEqual(Array(4).fill('sent'))
     })
   })
 })
