@@ -4,10 +4,12 @@ import { once } from 'node:events'
 import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http'
 import { BlockList } from 'node:net'
 import { buffer } from 'node:stream/consumers'
+import type { Host } from '@quorate/actors'
 import { Simulation } from '@quorate/actors/testing'
 import type { Verb } from '@quorate/protocol'
 import { onTestFinished } from 'vitest'
 import { Audit } from '../../src/access/audit.ts'
+import type { TokenVerifier } from '../../src/access/external-identity.ts'
 import { Guard } from '../../src/access/guard.ts'
 import { Logins } from '../../src/access/logins.ts'
 import { Quotas } from '../../src/access/quotas.ts'
@@ -30,10 +32,20 @@ export const lockedTable = (index: number, ...users: User[]) => ({
   users: new Map(users.map((user) => [user.name, user])),
 })
 
+/** The door itself uses the global clock and timers, so its logins and quotas must use them too. */
+export const globalHost: Host = {
+  monotonicMs: () => performance.now(),
+  wallMs: () => Date.now(),
+  setTimer: (fire, delayMs) => setTimeout(fire, delayMs).unref(),
+  clearTimer: (handle) => clearTimeout(handle as NodeJS.Timeout),
+  nextTurn: (run) => void setImmediate(run),
+}
+
 interface Settings extends Partial<HttpDoorOptions> {
   readonly locked?: boolean
   readonly isStrict?: boolean
   readonly isProxied?: boolean
+  readonly issuer?: TokenVerifier
 }
 type Body = string | Uint8Array | object
 
@@ -41,13 +53,14 @@ export async function openApiDoor({
   locked,
   isStrict = false,
   isProxied,
+  issuer,
   ...options
 }: Settings = {}) {
   const log = strictLog()
   const host = new Simulation('http-api').host('n1')
   const access = new CurrentAccess(locked ? lockedTable(1, ada) : openTable, isStrict)
   const guard = new Guard(access, new Audit(log, host))
-  const logins = new Logins({ guard, host, nonce: () => 'key' })
+  const logins = new Logins({ guard, host: globalHost, nonce: () => 'key', tokenVerifier: issuer })
   const calls: ApiCall<Verb>[] = []
   /** A test replaces `serve` to choose the replies, and `secrets` to rotate the secret. The first one is proven. */
   const script = {
@@ -65,7 +78,7 @@ export async function openApiDoor({
     ...names,
     guard,
     logins,
-    quotas: new Quotas(guard.current, host),
+    quotas: new Quotas(guard.current, globalHost),
     shares: new TimeShares(host),
     secrets,
     dispatch,
@@ -83,6 +96,7 @@ export async function openApiDoor({
         sources,
         log,
         proxies,
+        hasIssuer: issuer !== undefined,
         access: () => node,
         node: () => node,
         ...options,
@@ -117,5 +131,5 @@ export async function openApiDoor({
     return { status, headers, bytes, json: isJson ? JSON.parse(bytes.toString()) : undefined }
   }
 
-  return { port, calls, script, access, records: log.records, start, begin, ask }
+  return { port, node, calls, script, access, records: log.records, start, begin, ask }
 }

@@ -10,6 +10,7 @@ import {
   operationOf,
   validated,
 } from '@quorate/protocol/private'
+import type { ApiCall } from '../../api/request.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import type { Adapter } from './adapter.ts'
 import type { ReceivedRequest } from './json-body.ts'
@@ -44,6 +45,7 @@ export interface RoutedRequest {
   readonly topic: string
   readonly group: string
   readonly body: unknown
+  readonly pacing?: ApiCall<Verb>['pacing']
 }
 
 const adapters: { readonly [Id in HttpRouteId]?: Adapter } = {

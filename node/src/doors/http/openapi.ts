@@ -59,7 +59,7 @@ const signInStart: JsonSchema = {
 }
 const description =
   'Every method except GET needs `Content-Type: application/json`, even without a body. ' +
-  'A locked cluster needs a login, which may also be a TLS client certificate. Unknown query parameters and body fields are refused.'
+  'A locked cluster needs a login. Unknown query parameters and body fields are refused.'
 
 export function openApiDocument(version: string, clusterId: string): Json {
   const schemas = new Schemas()
@@ -80,9 +80,8 @@ export function openApiDocument(version: string, clusterId: string): Json {
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
     },
     tags: [...tags.map(([name]) => ({ name })), { name: 'Login' }],
-    // The empty requirement stands for a cluster that is not locked, and for a client certificate. Generators of clients
-    // reject the scheme `mutualTLS`.
-    security: [{ token: [] }, { password: [] }, { cookie: [] }, {}],
+    // The empty requirement stands for a cluster that is not locked.
+    security: [{ token: [] }, { password: [] }, { cookie: [] }, { certificate: [] }, {}],
     paths: { ...paths, ...loginPaths(schemas) },
     components: {
       schemas: schemas.named(),
@@ -94,6 +93,7 @@ export function openApiDocument(version: string, clusterId: string): Json {
         },
         password: { type: 'http', scheme: 'basic' },
         cookie: { type: 'apiKey', in: 'cookie', name: cookieName(clusterId) },
+        certificate: { type: 'mutualTLS' },
       },
     },
   }

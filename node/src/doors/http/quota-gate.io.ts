@@ -9,6 +9,7 @@ import { performance } from 'node:perf_hooks'
 import type { Direction, QuotaHolder, Quotas } from '../../access/quotas.ts'
 import type { CurrentAccess } from '../../access/table.ts'
 import type { Caller } from '../../api/caller.ts'
+import { required } from '../../observe/invariants.ts'
 import { closedError, HttpError } from './statuses.ts'
 
 type Requester = Pick<Caller, 'login' | 'closed' | 'whenClosed'>
@@ -76,10 +77,8 @@ export class QuotaGate {
     untilMs: number,
     bytes?: number,
   ): Promise<CountBytes> {
-    const quotas = this.#quotas
-    const rate = quotas.limitOf(caller, `${direction}Rate`)
-    let count = this.counter(caller, direction)
-    if (rate === Number.POSITIVE_INFINITY) {
+    let count = this.pass(caller, direction, Number.POSITIVE_INFINITY)
+    if (this.rateOf(caller, direction) === Number.POSITIVE_INFINITY) {
       if (bytes !== undefined) count(bytes)
       return count
     }
@@ -90,15 +89,29 @@ export class QuotaGate {
     })
     line.advance()
     if (await waited) return count
-    throw tooMany(
-      `user ${caller.login?.user} is over its ${direction} rate of ${rate} bytes per second on this node`,
-      quotas.delayMs(caller, direction),
-    )
+    throw this.#overRate(caller, direction)
   }
 
-  /** Returns the function that counts the bytes of a request that does not wait. */
-  counter(caller: QuotaHolder, direction: Direction): CountBytes {
+  /**
+   * Lets a request go on without waiting, and returns the function that counts its bytes. It throws if the user needs more
+   * than `debtMsMax` to pay its debt.
+   */
+  pass(caller: QuotaHolder, direction: Direction, debtMsMax: number): CountBytes {
+    if (this.#quotas.delayMs(caller, direction) > debtMsMax)
+      throw this.#overRate(caller, direction, debtMsMax)
     return (bytes) => void this.#quotas.charge(caller, direction, bytes)
+  }
+
+  /** Returns the user's rate in bytes per second, which is `Infinity` if it has none. */
+  rateOf(caller: QuotaHolder, direction: Direction): number {
+    return this.#quotas.limitOf(caller, direction === 'produce' ? 'produceRate' : 'consumeRate')
+  }
+
+  #overRate(caller: QuotaHolder, direction: Direction, debtMsMax = 0): HttpError {
+    return tooMany(
+      `user ${caller.login?.user} is over its ${direction} rate of ${this.rateOf(caller, direction)} bytes per second on this node`,
+      this.#quotas.delayMs(caller, direction) - debtMsMax,
+    )
   }
 
   #tryToConnect(caller: Requester, { mayUseSpare, evict }: ConnectionRequest): boolean {
@@ -150,14 +163,16 @@ export class QuotaGate {
     return promise
   }
 
-  /** The caller must have a quota, and so a user. */
   #linesOf({ login }: QuotaHolder): Lines {
-    return this.#lines.getOrInsertComputed(login?.user ?? '', () => ({
+    const user = required(login, 'only a user has a quota').user
+    const lines = this.#lines.get(user) ?? {
       produce: new RateLine(this.#quotas, { login }, 'produce'),
       consume: new RateLine(this.#quotas, { login }, 'consume'),
       connections: new Set(),
       isSpareInUse: false,
-    }))
+    }
+    this.#lines.set(user, lines)
+    return lines
   }
 }
 

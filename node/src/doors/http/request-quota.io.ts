@@ -2,14 +2,11 @@
 // count, and leaves the waiting itself to quota-gate.io.ts.
 
 import { performance } from 'node:perf_hooks'
-import { meteredOperations } from '../../api/metered-operations.ts'
+import { leasedValueDebtMsMax, meteredOperations } from '../../api/metered-operations.ts'
 import type { Endpoint, RoutedRequest } from './endpoints.ts'
 import { type Exchange, waitMsOf } from './exchange.io.ts'
 import type { HttpIdentity } from './identity.ts'
 import type { CountBytes, QuotaGate } from './quota-gate.io.ts'
-
-/** A long poll that has waited for less than this keeps its whole `waitMs`. */
-const noticeableMs = 100
 
 export class RequestQuota {
   readonly #gate: QuotaGate
@@ -37,7 +34,8 @@ export class RequestQuota {
     const metering = meteredOperations[verb]
     // A lease would expire while its acknowledgement waits for the long polls of its own worker.
     if (metering?.mayWait === false) {
-      if (method === 'GET') this.#countReply = this.#gate.counter(caller, metering.direction)
+      if (method === 'GET')
+        this.#countReply = this.#gate.pass(caller, 'consume', leasedValueDebtMsMax)
       return
     }
     // The console's event stream must not block its other requests, and an admin must be able to raise its own limit.
@@ -55,14 +53,19 @@ export class RequestQuota {
     this.#countBody = undefined
   }
 
-  /** Waits for the consume rate if the request reads records. Returns the request with what is left of its `waitMs`. */
+  /** Waits for the consume rate if the request reads records. Returns the request, whose long poll is shorter by that time. */
   async beforeReading(request: RoutedRequest): Promise<RoutedRequest> {
     if (!this.#waitsToRead) return request
+    const { caller } = this.#exchange
     const askedMs = waitMsOf(request)
     const untilMs = Math.max(this.#untilMs, this.#startMs + askedMs)
-    this.#countReply = await this.#gate.turn(this.#exchange.caller, 'consume', untilMs)
+    this.#countReply = await this.#gate.turn(caller, 'consume', untilMs)
+    const rate = this.#gate.rateOf(caller, 'consume')
+    if (rate === Number.POSITIVE_INFINITY) return request
     const waitedMs = Math.floor(performance.now() - this.#startMs)
-    if (askedMs === 0 || waitedMs < noticeableMs) return request
+    // A batch of messages is worth at most a second, so that the user's other workers get their turns in time.
+    if (request.verb === 'receive') return { ...request, pacing: { waitedMs, replyBytesMax: rate } }
+    if (askedMs === 0) return request
     const waitMs = Math.max(0, askedMs - waitedMs)
     return { ...request, body: { ...(request.body as object), waitMs } }
   }
