@@ -81,9 +81,15 @@ function distinctShapes(table: AccessTable): readonly Shape[] {
 function inventedSalt(secret: string, name: string, hash: ScramHash, form: Shape['salt']): string {
   if (form === 'shared') return signClaims(secret, ['scram-salt', name]).slice(0, 32)
   const block = (at: number): string => signClaims(secret, ['scram-salt', name, hash, at])
-  // Kafka's Java client writes 130 random bits in base 36.
-  if (form === 'java')
-    return Buffer.from((BigInt(`0x${block(0)}`) >> 126n).toString(36)).toString('hex')
+  if (form === 'java') return Buffer.from(javaSalt(block(0) + block(1))).toString('hex')
   const blocks = Array.from({ length: Math.ceil(form / 32) }, (_, at) => block(at))
   return blocks.join('').slice(0, 2 * form)
+}
+
+/** Kafka's Java client writes 130 random bits in base 36. The last 19 digits are uniform, and those before them are not. */
+function javaSalt(randomHex: string): string {
+  const random = Buffer.from(randomHex, 'hex')
+  const first = Math.floor((random.readUIntBE(0, 6) / 2 ** 48) * (2 ** 130 / 36 ** 19))
+  const last = Array.from({ length: 19 }, (_, at) => random.readUIntBE(6 + 3 * at, 3) % 36)
+  return [first, ...last].map((each) => each.toString(36)).join('')
 }

@@ -363,6 +363,12 @@ export const accessSchemas = [
   alterUsers,
 ] as const
 
+const accessKinds = new Set(accessSchemas.flatMap(({ properties }) => properties?.['kind']?.enum))
+
+export function isAccessCommand(command: { readonly kind: string }): command is AccessCommand {
+  return accessKinds.has(command.kind)
+}
+
 // ── all commands ───────────────────────────────────────────────────────────────────────────────
 
 const commandSchema = s.tagged('kind', [

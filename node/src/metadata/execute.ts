@@ -6,6 +6,7 @@ import { limits } from '../limits/limits.ts'
 import {
   type AllocateProducerIds,
   type ConfirmDrop,
+  isAccessCommand,
   isGroupCommand,
   type MetadataCommand,
   type SetLevel,
@@ -49,6 +50,7 @@ export function execute(
   entry: CommandPosition,
 ): Execution {
   if (isGroupCommand(command)) return executeGroup(state, command, entry)
+  if (isAccessCommand(command)) return executeAccess(state.access, command, entry)
   switch (command.kind) {
     case 'create-topic':
       return createTopic(state, command, entry)
@@ -106,12 +108,6 @@ export function execute(
       return unchanged
     case 'set-level':
       return setLevel(state, command)
-    case 'set-user':
-    case 'remove-user':
-    case 'set-default-quota':
-    case 'alter-users':
-    case 'set-lock':
-      return executeAccess(state.access, command, entry)
   }
 }
 

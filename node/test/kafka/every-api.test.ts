@@ -1,11 +1,15 @@
 // Tries every Kafka API on a locked cluster: without a login, with no right, with each needed right missing, and with
-// exactly the needed rights. The table does not compile if an API has no row.
+// exactly the needed rights, and with each kind of login. The table does not compile if an API has no row.
+import {
+  simulatedClientCertificate,
+  verifyingCertificate,
+} from '@quorate/laboratory/simulator/devices/simulated-tls'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { KafkaErrorName } from '../../src/api/kafka-errors.ts'
 import type { AdaptedApi } from '../../src/doors/kafka/exchange.ts'
 import { adapters } from '../../src/handlers/kafka/adapters.ts'
 import { nearMisses, waysTo } from '../access/needed-rights.ts'
-import { oneRecord, RightsRig } from '../access/rights-rig.ts'
+import { type LoginKind, oneRecord, RightsRig } from '../access/rights-rig.ts'
 import { acl, anyAcl, upsertion } from './access-rig.ts'
 import { errorIn, TopicsClient } from './topics-rig.ts'
 import { transactionalBatch } from './transactions-rig.ts'
@@ -29,17 +33,25 @@ let rig: RightsRig
 let admin: TopicsClient
 let topicId: string
 
-/** Connects as a user of the rig, whose token is its name. */
-function connect(user: string): TopicsClient {
+const loginKinds: readonly LoginKind[] = ['token', 'oidc', 'certificate']
+let logins = 0
+const nextLoginKind = () => loginKinds[logins++ % loginKinds.length]!
+
+/** Connects as a user of the rig, which must have been added with this kind of login. */
+function connect(user: string, kind: LoginKind = 'token'): TopicsClient {
   const client = new TopicsClient(rig.cluster)
-  expect(client.logIn(user, user)).toBe(0)
+  if (kind === 'token') expect(client.logIn(user, user)).toBe(0)
+  else if (kind === 'oidc')
+    expect(client.logInWithToken(rig.cluster.issuer.issue({ sub: user }, 86_400_000))).toBe(0)
+  else client.presentCertificate(simulatedClientCertificate({ uris: [`spiffe://test/${user}`] }))
   return client
 }
 
 const as = (rights: readonly string[]) => connect(rig.as(rights).name)
 
 beforeAll(() => {
-  rig = new RightsRig(1, { kafka: true, autoCreateTopics: true }).lock()
+  rig = new RightsRig(1, { kafka: true, autoCreateTopics: true, issuer: true }).lock()
+  rig.cluster.certificate = verifyingCertificate
   admin = as(['admin'])
   topicId = admin.create('orders').topicId
   rig.join('billing', 'orders')
@@ -326,9 +338,11 @@ const table: Record<AdaptedApi, readonly [Case, ...Case[]]> = {
 }
 
 /** Runs a case as a new user, and returns the answer and the user's audit records. */
-function tryAs(rights: readonly string[], run: Case['run']) {
+function tryAs(rights: readonly string[], run: Case['run'], kind = nextLoginKind()) {
+  rig.loginKind = kind
   const user = { name: rig.addUser([...new Set(rights)]), node: 'n1' }
-  const error = errorIn(run(connect(user.name)))
+  rig.loginKind = 'token'
+  const error = errorIn(run(connect(user.name, kind)))
   return { error, refusals: rig.audit('refused', user), changes: rig.audit('change', user) }
 }
 
@@ -336,7 +350,8 @@ test.each(Object.keys(adapters) as AdaptedApi[])(
   '%s needs exactly its rights, and is audited',
   (api) => {
     for (const { needs, run, changes, allowed = 'NONE', refusal, alsoAllows } of table[api]) {
-      expect(() => run(new TopicsClient(rig.cluster))).toThrow('closed')
+      for (const stranger of [new TopicsClient(rig.cluster), connect('nobody', 'certificate')])
+        expect(() => run(stranger)).toThrow('closed')
       const besides = (need: string) =>
         needs.filter((other) => other !== need).map((other) => waysTo(other)[0]!)
       for (const need of needs) {
@@ -357,11 +372,13 @@ test.each(Object.keys(adapters) as AdaptedApi[])(
       for (const rights of needs.length === 0 ? [[]] : exact) {
         const audited =
           changes === undefined ? [] : [{ door: 'kafka', resource: changes, outcome: 'done' }]
-        expect(tryAs(rights, run), `${rights}`).toMatchObject({
-          error: allowed,
-          refusals: [],
-          changes: audited,
-        })
+        // A change cannot always be repeated, so those requests take the kinds of login in turn.
+        for (const kind of changes === undefined ? loginKinds : [nextLoginKind()])
+          expect(tryAs(rights, run, kind), `${rights} by ${kind}`).toMatchObject({
+            error: allowed,
+            refusals: [],
+            changes: audited,
+          })
       }
     }
   },

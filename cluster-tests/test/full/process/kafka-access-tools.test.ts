@@ -3,96 +3,91 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { quorate } from 'quorate/laboratory'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 import { isLongTier } from '../../../../scripts/testing/tier.ts'
 import { runKafkaTool, shortRunOptions } from '../../../src/kafka/apache-kafka.ts'
 import { LoginCluster } from '../../../src/process/login-cluster.ts'
 import { brokersOf } from '../../support/kafka/admin.ts'
 import { kcat } from '../../support/kafka/kcat.ts'
-import { needs } from '../../support/needs.ts'
+import { has, needs } from '../../support/needs.ts'
 
-describe("Kafka's tools for ACLs, SCRAM users and quotas", {
-  ...needs('kafka', 'kafka-clients'),
-  timeout: 600_000,
-}, () => {
-  let site: LoginCluster
-  let settingsFile: string
+const options = { ...needs('kafka', 'kafka-clients'), timeout: 600_000 }
 
-  beforeAll(async () => {
-    site = await LoginCluster.start({ kafka: true })
-    const out = join(site.cluster.folder, 'root.json')
-    await site.addUser('root', '--role', 'admin', '--out', out)
-    const { password } = JSON.parse(readFileSync(out, 'utf8'))
-    settingsFile = join(site.cluster.folder, 'admin.properties')
-    const settings = [
-      'security.protocol=SASL_SSL',
-      'ssl.truststore.type=PEM',
-      `ssl.truststore.location=${site.caFile}`,
-      'sasl.mechanism=PLAIN',
-      `sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="root" password="${password}";`,
-    ]
-    writeFileSync(settingsFile, settings.join('\n'))
-    await site.command('topic', 'create', 'orders', '--partitions', '1')
-  }, 240_000)
-  afterAll(() => site?.stop())
+let site: LoginCluster
+let settingsFile: string
 
-  async function run(tool: string, command: string) {
-    const target = ['--bootstrap-server', brokersOf(site.cluster), '--command-config', settingsFile]
-    const options = [
-      ...shortRunOptions,
-      '-Dlog4j.provider=org.apache.logging.log4j.simple.internal.SimpleProvider',
-    ]
-    const { exitCode, stdout, stderr } = await runKafkaTool(
-      tool,
-      [...target, ...command.split(' ')],
-      options,
-    )
-    return { exitCode, output: stdout + stderr }
-  }
-
-  async function succeed(tool: string, command: string): Promise<string> {
-    const { exitCode, output } = await run(tool, command)
-    expect(exitCode, output).toBe(0)
-    return output
-  }
-
-  const acls = (command: string) => succeed('AclCommand', command)
-  const configs = (command: string) => succeed('ConfigCommand', `--entity-type users ${command}`)
-
-  /** Returns each ACL in the output as its principal, operation, resource type, name and pattern type. */
-  function aclsIn(output: string): string[] {
-    return output
-      .split('ResourcePattern(')
-      .flatMap((part) => {
-        const [, ...resource] =
-          /^resourceType=(\w+), name=(\S+), patternType=(\w+)/.exec(part) ?? []
-        const entries = part.matchAll(
-          /principal=User:(\S+), host=\*, operation=(\w+), permissionType=ALLOW/g,
-        )
-        return Array.from(entries, ([, user, operation]) =>
-          [user, operation, ...resource].join(' '),
-        )
-      })
-      .sort()
-  }
-
-  function kcatWith(
-    settings: readonly string[],
-    args: string,
-    input?: string[],
-  ): Promise<string[]> {
-    const flags = [`ssl.ca.location=${site.caFile}`, ...settings].flatMap((each) => ['-X', each])
-    return kcat(brokersOf(site.cluster), [...flags, ...args.split(' ')], input)
-  }
-
-  const sasl = (mechanism: string, user: string, password: string) => [
+beforeAll(async () => {
+  if (!has('kafka')) return
+  site = await LoginCluster.start({ kafka: true })
+  const out = join(site.cluster.folder, 'root.json')
+  await site.addUser('root', '--role', 'admin', '--out', out)
+  const { password } = JSON.parse(readFileSync(out, 'utf8'))
+  settingsFile = join(site.cluster.folder, 'admin.properties')
+  const settings = [
     'security.protocol=SASL_SSL',
-    `sasl.mechanism=${mechanism}`,
-    `sasl.username=${user}`,
-    `sasl.password=${password}`,
+    'ssl.truststore.type=PEM',
+    `ssl.truststore.location=${site.caFile}`,
+    'sasl.mechanism=PLAIN',
+    `sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="root" password="${password}";`,
   ]
+  writeFileSync(settingsFile, settings.join('\n'))
+  await site.command('topic', 'create', 'orders', '--partitions', '1')
+}, 240_000)
+afterAll(() => site?.stop())
 
-  test('a producer from kafka-acls.sh and kafka-configs.sh can log in, send, and not read', async () => {
+async function run(tool: string, command: string) {
+  const target = ['--bootstrap-server', brokersOf(site.cluster), '--command-config', settingsFile]
+  const javaOptions = [
+    ...shortRunOptions,
+    '-Dlog4j.provider=org.apache.logging.log4j.simple.internal.SimpleProvider',
+  ]
+  const { exitCode, stdout, stderr } = await runKafkaTool(
+    tool,
+    [...target, ...command.split(' ')],
+    javaOptions,
+  )
+  return { exitCode, output: stdout + stderr }
+}
+
+async function succeed(tool: string, command: string): Promise<string> {
+  const { exitCode, output } = await run(tool, command)
+  expect(exitCode, output).toBe(0)
+  return output
+}
+
+const acls = (command: string) => succeed('AclCommand', command)
+const configs = (command: string) => succeed('ConfigCommand', `--entity-type users ${command}`)
+
+/** Returns each ACL in the output as its principal, operation, resource type, name and pattern type. */
+function aclsIn(output: string): string[] {
+  return output
+    .split('ResourcePattern(')
+    .flatMap((part) => {
+      const [, ...resource] = /^resourceType=(\w+), name=(\S+), patternType=(\w+)/.exec(part) ?? []
+      const entries = part.matchAll(
+        /principal=User:(\S+), host=\*, operation=(\w+), permissionType=ALLOW/g,
+      )
+      return Array.from(entries, ([, user, operation]) => [user, operation, ...resource].join(' '))
+    })
+    .sort()
+}
+
+function kcatWith(settings: readonly string[], args: string, input?: string[]): Promise<string[]> {
+  const flags = [`ssl.ca.location=${site.caFile}`, ...settings].flatMap((each) => ['-X', each])
+  return kcat(brokersOf(site.cluster), [...flags, ...args.split(' ')], input)
+}
+
+const sasl = (mechanism: string, user: string, password: string) => [
+  'security.protocol=SASL_SSL',
+  `sasl.mechanism=${mechanism}`,
+  `sasl.username=${user}`,
+  `sasl.password=${password}`,
+]
+
+test(
+  'a producer from kafka-acls.sh and kafka-configs.sh can log in, send, and not read',
+  options,
+  async () => {
     await acls('--add --allow-principal User:shop --producer --idempotent --topic orders')
     await configs(
       '--entity-name shop --alter --add-config SCRAM-SHA-512=[iterations=8192,password=secret]',
@@ -115,11 +110,11 @@ describe("Kafka's tools for ACLs, SCRAM users and quotas", {
         'acl IDEMPOTENT_WRITE cluster',
       ]),
     )
-  })
+  },
+)
 
-  if (!isLongTier) return
-
-  test('kafka-acls.sh adds, lists and removes ACLs', async () => {
+if (isLongTier) {
+  test('kafka-acls.sh adds, lists and removes ACLs', options, async () => {
     const add = '--add --allow-principal User:app'
     await acls(
       `${add} --producer --topic app. --transactional-id app- --resource-pattern-type prefixed`,
@@ -157,47 +152,51 @@ describe("Kafka's tools for ACLs, SCRAM users and quotas", {
     })
   })
 
-  test('an ACL for a subject lets that certificate in, and quorate explains and revokes it', async () => {
-    const { certFile, keyFile } = await site.certificates.issue({ subject: 'O=Acme, CN=till' })
-    await acls('--add --allow-principal User:CN=till,O=Acme --producer --topic orders')
-    const tls = [
-      'security.protocol=SSL',
-      `ssl.certificate.location=${certFile}`,
-      `ssl.key.location=${keyFile}`,
-    ]
-    await kcatWith(tls, '-P -t orders', ['by certificate'])
-    const [name = ''] = /till-[0-9a-f]{8}/.exec(await site.command('user', 'ls')) ?? []
-    const explained = await quorate([
-      'acl',
-      'explain',
-      name,
-      'manage',
-      'orders',
-      '--plan',
-      site.cluster.planFile,
-    ])
-    expect(explained).toMatchObject({
-      exitCode: 1,
-      stderr: expect.stringContaining("through --acl 'CREATE topic orders'"),
-    })
-    await site.command(
-      'user',
-      'revoke',
-      name,
-      '--acl',
-      'CREATE topic orders',
-      '--produce',
-      'orders',
-    )
-    expect(aclsIn(await acls('--list --topic orders'))).toContain(
-      'CN=till,O=Acme DESCRIBE TOPIC orders LITERAL',
-    )
-    await expect(kcatWith(tls, '-P -t orders', ['refused'])).rejects.toThrow(
-      /authorization failed/i,
-    )
-  })
+  test(
+    'an ACL for a subject lets that certificate in, and quorate explains and revokes it',
+    options,
+    async () => {
+      const { certFile, keyFile } = await site.certificates.issue({ subject: 'O=Acme, CN=till' })
+      await acls('--add --allow-principal User:CN=till,O=Acme --producer --topic orders')
+      const tls = [
+        'security.protocol=SSL',
+        `ssl.certificate.location=${certFile}`,
+        `ssl.key.location=${keyFile}`,
+      ]
+      await kcatWith(tls, '-P -t orders', ['by certificate'])
+      const [name = ''] = /till-[0-9a-f]{8}/.exec(await site.command('user', 'ls')) ?? []
+      const explained = await quorate([
+        'acl',
+        'explain',
+        name,
+        'manage',
+        'orders',
+        '--plan',
+        site.cluster.planFile,
+      ])
+      expect(explained).toMatchObject({
+        exitCode: 1,
+        stderr: expect.stringContaining("through --acl 'CREATE topic orders'"),
+      })
+      await site.command(
+        'user',
+        'revoke',
+        name,
+        '--acl',
+        'CREATE topic orders',
+        '--produce',
+        'orders',
+      )
+      expect(aclsIn(await acls('--list --topic orders'))).toContain(
+        'CN=till,O=Acme DESCRIBE TOPIC orders LITERAL',
+      )
+      await expect(kcatWith(tls, '-P -t orders', ['refused'])).rejects.toThrow(
+        /authorization failed/i,
+      )
+    },
+  )
 
-  test('kafka-configs.sh sets, describes and deletes credentials and quotas', async () => {
+  test('kafka-configs.sh sets, describes and deletes credentials and quotas', options, async () => {
     const alter = '--entity-name ada --alter'
     await configs(`${alter} --add-config SCRAM-SHA-256=[password=one],SCRAM-SHA-512=[password=one]`)
     await configs(
@@ -224,4 +223,4 @@ describe("Kafka's tools for ACLs, SCRAM users and quotas", {
       output: expect.stringContaining('"client-id" is not supported'),
     })
   })
-})
+}

@@ -27,14 +27,14 @@ const descriptionLengthMax = 65_536
 const planBytesMax = 512 * 1024
 const messagesMax = 1000
 
-export interface KafkaStatus {
+export interface ItemStatus {
   readonly errorCode: number
   readonly errorMessage: string | null
 }
 
-export const success: KafkaStatus = { errorCode: kafkaErrors.NONE, errorMessage: null }
+export const success: ItemStatus = { errorCode: kafkaErrors.NONE, errorMessage: null }
 
-export function statusOf(outcome: CallResult<unknown>): KafkaStatus {
+export function statusOf(outcome: CallResult<unknown>): ItemStatus {
   if ('value' in outcome) return success
   const { error } = outcome
   const usual = kafkaErrorOf(error, {
@@ -99,7 +99,7 @@ export function* alterAccess<Plan extends AccessPlan>(
  * Returns the status of each item of a request. All items fail together, and tools show the message of any one of them.
  * Only the first items have the message, which bounds the size of the response.
  */
-export function statusAt(status: KafkaStatus, index: number): KafkaStatus {
+export function statusAt(status: ItemStatus, index: number): ItemStatus {
   return index < messagesMax ? status : { ...status, errorMessage: null }
 }
 
