@@ -269,3 +269,26 @@ groups:
           description: >-
             Clients refuse an expired certificate. Run `quorate cluster status` to see what to renew, and
             `quorate cert issue` to renew the certificate of a node.
+
+      # Users
+      - alert: QuorateIssuerUnreachable
+        expr: quorate_oidc_issuer_up == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The node {{ $labels.instance }} cannot fetch the keys of its OpenID Connect issuer.
+          description: >-
+            Logins go on with the keys that the node has, but tokens with a new key fail. The event
+            `oidc.fetch-failed` in the node's log gives the cause.
+
+      - alert: QuorateUserNearDiskCap
+        expr: max by (job, namespace, user) (quorate_user_disk_usage_ratio) >= 0.8
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The topics of the user {{ $labels.user }} take {{ $value | humanizePercentage }} of its disk cap.
+          description: >-
+            The user's sends are refused at 100%. Run `quorate user top` to see the figures. Shorten the retention of
+            its topics, or raise the cap with `quorate user quota USER --max-disk SIZE`.

@@ -209,6 +209,15 @@ const cases: Record<string, Case> = {
     ],
     firing: { '30m': [], '60m': [], '104m': [], '164m': [], '180m': [] },
   },
+  'an issuer fires after ten minutes without an answer, and a disk cap at 80%': {
+    interval: '1m',
+    input: [
+      series('quorate_oidc_issuer_up', 'n1', '1x4 0x14 1x10'),
+      series('quorate_oidc_issuer_up', 'n2', '1x4 0x5 1x19'),
+      series('quorate_user_disk_usage_ratio', 'n1', '0.79x21 0.8x8', { user: 'shop' }),
+    ],
+    firing: { '14m': [], '16m': ['QuorateIssuerUnreachable n1'], '21m': [], '24m': ['QuorateUserNearDiskCap'] },
+  },
   'a clock fires if it disagrees with the other nodes or with Prometheus': {
     interval: '1m',
     input: [
