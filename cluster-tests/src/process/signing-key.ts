@@ -1,8 +1,8 @@
 // Signs JSON Web Tokens for tests, also those that no real issuer would make. It does not use jose, so that the node's
 // verifier is tested against another implementation.
-import { createHmac, generateKeyPairSync, type JsonWebKey, randomUUID, sign } from 'node:crypto'
+import { createHmac, generateKeyPairSync, randomUUID, sign } from 'node:crypto'
 
-export type TokenClaims = Readonly<Record<string, unknown>>
+export type SignedClaims = Readonly<Record<string, unknown>>
 
 export class SigningKey {
   readonly id: string = randomUUID()
@@ -15,19 +15,19 @@ export class SigningKey {
     this.#pair = newPair(algorithm)
   }
 
-  jwk(part: 'publicKey' | 'privateKey' = 'publicKey'): JsonWebKey {
+  jwk(part: 'publicKey' | 'privateKey' = 'publicKey') {
     const members = this.#pair[part].export({ format: 'jwk' })
     return { ...members, kid: this.id, alg: this.algorithm, use: 'sig' }
   }
 
-  sign(claims: TokenClaims, header: TokenClaims = {}): string {
+  sign(claims: SignedClaims, header: SignedClaims = {}): string {
     const text = encode({ alg: this.algorithm, kid: this.id, ...header }, claims)
     const key = { key: this.#pair.privateKey, dsaEncoding: 'ieee-p1363' } as const
     return `${text}.${sign('sha256', Buffer.from(text), key).toString('base64url')}`
   }
 
   /** Returns tokens that differ from a valid one with these claims in one way each. A node must refuse them all. */
-  badTokens(claims: TokenClaims) {
+  badTokens(claims: SignedClaims) {
     const nowSeconds = Math.floor(Date.now() / 1000)
     const stranger = new SigningKey()
     const symmetric = encode({ alg: 'HS256', kid: this.id }, claims)
@@ -56,10 +56,10 @@ function newPair(algorithm: 'RS256' | 'ES256') {
     : generateKeyPairSync('ec', { namedCurve: 'P-256' })
 }
 
-function encode(header: TokenClaims, claims: TokenClaims): string {
+function encode(header: SignedClaims, claims: SignedClaims): string {
   return `${base64(header)}.${base64(claims)}`
 }
 
-function base64(value: TokenClaims): string {
+function base64(value: SignedClaims): string {
   return Buffer.from(JSON.stringify(value)).toString('base64url')
 }

@@ -5,12 +5,17 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { freePorts } from '@quorate/node/mesh/free-ports.io'
-import Provider, { type ClientMetadata, type Configuration } from 'oidc-provider'
-import { SigningKey, type TokenClaims } from './signing-key.ts'
+import Provider, {
+  type Adapter,
+  type AdapterPayload,
+  type ClientMetadata,
+  type Configuration,
+} from 'oidc-provider'
+import { type SignedClaims, SigningKey } from './signing-key.ts'
 
 export interface TokenSettings {
   /** Claims besides the standard ones, such as `groups`. */
-  readonly claims?: TokenClaims
+  readonly claims?: SignedClaims
   /** The default is 600. */
   readonly lifetimeSeconds?: number
 }
@@ -37,6 +42,7 @@ export class TestIssuer {
   readonly #clients = new Map<string, TokenSettings>()
   readonly #people = new Map<string, TokenSettings & PersonSettings>()
   readonly #requests = new Map<string, number>()
+  readonly #stored = new Map<string, Map<string, AdapterPayload>>()
   readonly #secret = randomBytes(16).toString('hex')
   /** The published keys. The first one signs. */
   #keys: [SigningKey, ...SigningKey[]] = [new SigningKey('RS256')]
@@ -95,7 +101,7 @@ export class TestIssuer {
   }
 
   /** Signs a token without a request, also while the issuer is stopped. `claims` may replace the standard ones. */
-  sign(subject: string, claims: TokenClaims = {}, key: SigningKey = this.#keys[0]): string {
+  sign(subject: string, claims: SignedClaims = {}, key: SigningKey = this.#keys[0]): string {
     return key.sign({ ...this.#standardClaims(subject), ...claims })
   }
 
@@ -105,7 +111,7 @@ export class TestIssuer {
   }
 
   /** Gives claims to the ID tokens and access tokens of a person. The form accepts any other name too. */
-  addPerson(name: string, claims: TokenClaims = {}, settings: PersonSettings = {}): void {
+  addPerson(name: string, claims: SignedClaims = {}, settings: PersonSettings = {}): void {
     this.#people.set(name, { claims, ...settings })
     this.#provider = undefined
   }
@@ -129,7 +135,7 @@ export class TestIssuer {
     this.#provider = undefined
   }
 
-  #standardClaims(sub: string): TokenClaims {
+  #standardClaims(sub: string): SignedClaims {
     const iat = Math.floor(Date.now() / 1000)
     return { iss: this.url, aud: this.audience, sub, iat, exp: iat + 600 }
   }
@@ -163,6 +169,27 @@ export class TestIssuer {
     await provider.interactionFinished(request, response, result)
   }
 
+  /** Keeps codes, sessions and tokens across the change of a provider. The provider itself checks their expiry. */
+  #storage(model: string): Adapter {
+    const items = this.#stored.get(model) ?? new Map<string, AdapterPayload>()
+    this.#stored.set(model, items)
+    const find = async (id: string) => items.get(id)
+    const findBy = (field: string) => async (value: string) =>
+      [...items.values()].find((item) => item[field] === value)
+    return {
+      find,
+      findByUid: findBy('uid'),
+      findByUserCode: findBy('userCode'),
+      upsert: async (id, item) => void items.set(id, item),
+      destroy: async (id) => void items.delete(id),
+      consume: async (id) =>
+        void items.set(id, { ...items.get(id), consumed: Math.floor(Date.now() / 1000) }),
+      revokeByGrantId: async (grantId) => {
+        for (const [id, item] of items) if (item.grantId === grantId) items.delete(id)
+      },
+    }
+  }
+
   #configuration(): Configuration {
     const services = [...this.#clients.keys()].map((id) => ({
       client_id: id,
@@ -177,6 +204,7 @@ export class TestIssuer {
     const lifetime = (token: Parameters<typeof settingsOf>[0] = {}): number =>
       settingsOf(token)?.lifetimeSeconds ?? 600
     return {
+      adapter: (model) => this.#storage(model),
       clients: [...services, ...browser],
       jwks: { keys: this.#keys.map((key) => key.jwk('privateKey')) },
       cookies: { keys: [this.#secret] },

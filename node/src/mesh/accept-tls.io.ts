@@ -4,7 +4,9 @@
 import type { Socket } from 'node:net'
 import { type SecureContext, TLSSocket } from 'node:tls'
 import type { ClientCertificate } from '../api/client-certificate.ts'
+import { sourceOf } from '../scheduling/fair-queue.ts'
 import { namesInCertificate } from '../text/certificate-names.ts'
+import { HandshakeGate } from './handshake-gate.io.ts'
 import type { Certificate } from './network.ts'
 
 const foreign = 'is not signed by an authority of --client-ca'
@@ -22,13 +24,29 @@ const problems: Readonly<Record<string, string>> = {
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: `${foreign}, or the client has not sent an intermediate certificate`,
 }
 
-/** Begins the handshake. The returned socket emits `secure` when it is complete. */
-export function acceptTls(socket: Socket, { context, verifiesClients }: Certificate): TLSSocket {
-  return new TLSSocket(socket, {
-    isServer: true,
-    secureContext: context as SecureContext,
-    requestCert: verifiesClients === true,
+/**
+ * Begins the handshake on a paused socket. The returned socket emits `secure` when it is complete. `peer` is the
+ * client's address.
+ */
+export function acceptTls(
+  socket: Socket,
+  { context, verifiesClients }: Certificate,
+  peer: string = socket.remoteAddress ?? '',
+): TLSSocket {
+  const options = { isServer: true, secureContext: context as SecureContext }
+  if (!verifiesClients) return new TLSSocket(socket, options)
+  const { allowHalfOpen, remoteAddress, remotePort } = socket
+  const gate = new HandshakeGate(socket, sourceOf(peer), (error) => secure.destroy(error))
+  const secure: TLSSocket = new TLSSocket(gate, {
+    ...options,
+    requestCert: true,
     rejectUnauthorized: false,
+  })
+  secure.once('secure', () => gate.open())
+  // A TLS socket takes these from the socket below it, which is now the gate.
+  return Object.defineProperties(Object.assign(secure, { allowHalfOpen }), {
+    remoteAddress: { value: remoteAddress },
+    remotePort: { value: remotePort },
   })
 }
 

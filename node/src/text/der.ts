@@ -43,7 +43,7 @@ export function derObjectId(value: DerValue | undefined): string {
     arc = 0
   }
   // An arc that is too large for a number would be rounded, so two different identifiers could look the same.
-  if (!arcs.every(Number.isSafeInteger)) return `#${value.content.toHex()}`
+  if (!arcs.every(Number.isSafeInteger)) return `#${Buffer.from(value.content).toString('hex')}`
   const [first = 0, ...rest] = arcs
   const root = Math.min(2, Math.floor(first / 40))
   return [root, first - 40 * root, ...rest].join('.')

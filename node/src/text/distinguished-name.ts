@@ -44,11 +44,14 @@ const keywords: ReadonlyMap<string, string> = new Map([
   ['2.5.4.97', 'organizationIdentifier'],
 ])
 
-/** The types by their keywords in upper case. Windows writes `E` and `S`. */
+/** The types by their keywords in upper case. The further keywords are those of Windows and of keytool. */
 const types: ReadonlyMap<string, string> = new Map([
   ...[...keywords].map(([type, keyword]) => [keyword.toUpperCase(), type] as const),
   ['E', '1.2.840.113549.1.9.1'],
   ['S', '2.5.4.8'],
+  ['SURNAME', '2.5.4.4'],
+  ['T', '2.5.4.12'],
+  ['GIVENNAME', '2.5.4.42'],
 ])
 
 /** Reads a name of a certificate. Throws if it is malformed. */
@@ -56,7 +59,11 @@ export function decodeName(name: DerValue | undefined): DistinguishedName {
   const attributeOf = (pair: DerValue): Attribute => {
     const [type, value] = derChildren(pair)
     if (value === undefined) throw new Error('an attribute has no value')
-    return { type: derObjectId(type), text: derText(value), hex: value.encoded.toHex() }
+    return {
+      type: derObjectId(type),
+      text: derText(value),
+      hex: Buffer.from(value.encoded).toString('hex'),
+    }
   }
   return derChildren(name)
     .map((part) => derChildren(part).map(attributeOf))
@@ -83,7 +90,7 @@ function writeAttribute({ type, text, hex }: Attribute): string {
 
 function escaped(text: string): string {
   const hexEscape = (character: string): string =>
-    new TextEncoder().encode(character).toHex().replace(/../g, '\\$&')
+    Buffer.from(character).toString('hex').replace(/../g, '\\$&')
   return text
     .replace(/[,=+<>#;"\\]|(?<=^ *) | (?= *$)/g, '\\$&')
     .replace(/\p{Cc}|[^\S ]/gu, hexEscape)
@@ -124,7 +131,7 @@ function parseAttribute(keyword: string, value: string, hasSlashes: boolean): At
     throw new Error(`${keyword} is not a known attribute; give its object identifier instead`)
   if (hasSlashes) return { type, text: unescaped(value, /\\(?:x([\da-f]{2})|(.))|[^\\]+/giu) }
   if (/^#(?:[\da-f]{2})+$/i.test(value)) {
-    const [decoded, ...others] = derValues(Uint8Array.fromHex(value.slice(1)))
+    const [decoded, ...others] = derValues(Buffer.from(value.slice(1), 'hex'))
     const text = decoded && others.length === 0 ? derText(decoded) : undefined
     return { type, text, hex: value.slice(1).toLowerCase() }
   }
@@ -135,9 +142,7 @@ function parseAttribute(keyword: string, value: string, hasSlashes: boolean): At
 /** `pieces` matches an escaped byte in its first group, an escaped character in its second, or else plain text. */
 function unescaped(value: string, pieces: RegExp): string {
   const bytes = [...value.matchAll(pieces)].flatMap(([plain, byte, character]) =>
-    byte === undefined
-      ? [...new TextEncoder().encode(character ?? plain)]
-      : [Number.parseInt(byte, 16)],
+    byte === undefined ? [...Buffer.from(character ?? plain)] : [Number.parseInt(byte, 16)],
   )
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(Uint8Array.from(bytes))

@@ -39,6 +39,11 @@ export const elsewhere: readonly Row[] = [
     runBy: 'cluster-tests/test/full/process/kafka-interop.test.ts',
   },
   {
+    lines: /^quorate /,
+    pages: ['docs/operating/client-certificates.md', 'docs/operating/single-sign-on.md'],
+    runBy: 'cluster-tests/test/full/process/external-logins.test.ts',
+  },
+  {
     lines: /cert issue/,
     pages: ['docs/operating/cluster.md'],
     runBy: 'cluster-tests/test/long/process/address-change.test.ts',

@@ -60,9 +60,8 @@ export class TokenChecker {
       requiredClaims: ['exp', 'sub'],
       clockTolerance: clockToleranceSeconds,
     }
-    const keyOf = this.#imported.getOrInsertComputed(keys, () =>
-      createLocalJWKSet(JSON.parse(keys.text)),
-    )
+    const keyOf = this.#imported.get(keys) ?? createLocalJWKSet(JSON.parse(keys.text))
+    this.#imported.set(keys, keyOf)
     try {
       return (await jwtVerify(token, keyOf, options)).payload
     } catch (error) {

@@ -1,8 +1,9 @@
 // Tests the verdict on real signed tokens, and the reason that each refusal gives to the audit log.
+
+import { keySetOf } from '@quorate/node/access/issuer/issuer-client.io'
+import { TokenChecker } from '@quorate/node/access/issuer/token-check.io'
 import { expect, test } from 'vitest'
-import { SigningKey, type TokenClaims } from '../../../cluster-tests/src/process/signing-key.ts'
-import { keySetOf } from '../../src/access/issuer/issuer-client.io.ts'
-import { TokenChecker } from '../../src/access/issuer/token-check.io.ts'
+import { type SignedClaims, SigningKey } from '../../src/process/signing-key.ts'
 
 const iss = 'https://login.example.com'
 const nowSeconds = Math.floor(Date.now() / 1000)
@@ -10,7 +11,7 @@ const claims = { iss, aud: 'quorate', sub: 'shop', exp: nowSeconds + 3600 }
 const [key, second] = [new SigningKey(), new SigningKey()]
 const keys = keySetOf([second.jwk(), key.jwk()])
 const checker = new TokenChecker(iss, 'quorate')
-const check = (changed: TokenClaims, header?: TokenClaims) =>
+const check = (changed: SignedClaims, header?: SignedClaims) =>
   checker.check(key.sign({ ...claims, ...changed }, header), keys)
 
 test('a valid token gives its subject, its expiry and all its claims', async () => {

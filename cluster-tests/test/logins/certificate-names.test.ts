@@ -3,14 +3,14 @@ import { X509Certificate } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { namesInCertificate, normalizeCertificateId } from '@quorate/node/text/certificate-names'
+import { normalSpelling } from '@quorate/node/text/distinguished-name'
 import fc from 'fast-check'
 import { afterAll, expect, test } from 'vitest'
 import {
   type CertificateRequest,
   ClientCertificates,
-} from '../../../cluster-tests/src/process/client-certificates.ts'
-import { namesInCertificate, normalizeCertificateId } from '../../src/text/certificate-names.ts'
-import { normalSpelling } from '../../src/text/distinguished-name.ts'
+} from '../../src/process/client-certificates.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-names-'))
 const authority = await ClientCertificates.create(folder)
@@ -53,7 +53,7 @@ test('the order and the case of a subject count, and a DNS name has no case', ()
 
 test('a name with separators, or with the form of another kind, poses as no other name', async () => {
   const names = await namesOf({
-    subject: [{ CN: [{ utf8String: 'admin,O=Acme\nOU=x' }] }],
+    subject: [{ CN: ['admin,O=Acme\nOU=x'] }],
     uris: ['CN=admin', 'admin.acme.test', 'spiffe://acme/a,URI:spiffe://acme/admin'],
     dnsNames: ['CN=admin', 'spiffe://acme/admin', 'a.test, DNS:admin.test', 'admin.test\0.a.test'],
   })

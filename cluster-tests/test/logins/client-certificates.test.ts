@@ -1,21 +1,23 @@
 // Tests what a node learns from the certificate in a real TLS handshake, and the reloading of `--client-ca`.
+import { randomBytes, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import tls from 'node:tls'
+import { CertificateFiles } from '@quorate/node/config/certificate.io'
+import { HandshakePace } from '@quorate/node/mesh/handshake-pace'
+import type { Listener, TlsSession } from '@quorate/node/mesh/network'
+import { networkOfNode } from '@quorate/node/mesh/network.io'
+import { required } from '@quorate/node/observe/invariants'
+import { recordingLog } from '@quorate/node/observe/log'
+import { parseAddress } from '@quorate/node/text/address'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import {
   type CertificateRequest,
   ClientCertificates,
   type IssuedCertificate,
-} from '../../../cluster-tests/src/process/client-certificates.ts'
-import { CertificateFiles } from '../../src/config/certificate.io.ts'
-import { networkOfNode } from '../../src/mesh/network.io.ts'
-import type { Listener, TlsSession } from '../../src/mesh/network.ts'
-import { required } from '../../src/observe/invariants.ts'
-import { recordingLog } from '../../src/observe/log.ts'
-import { parseAddress } from '../../src/text/address.ts'
+} from '../../src/process/client-certificates.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-client-ca-'))
 const noNames = { uris: [], dnsNames: [], subjects: [] }
@@ -30,7 +32,7 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(folder, { recursive: true }))
 
-/** Listens as a door does. `ca` is the content of `--client-ca`. */
+/** Listens as a door does. `ca` is the content of `--client-ca`. A single byte asks for the session, and other data is kept. */
 async function listen(ca: string | undefined) {
   const data = mkdtempSync(join(folder, 'node-'))
   const [tlsCert, caFile] = [join(data, 'tls.pem'), join(data, 'ca.pem')]
@@ -40,32 +42,58 @@ async function listen(ca: string | undefined) {
   const clientCa = ca === undefined ? undefined : caFile
   const files = await CertificateFiles.open({ data, clientCa }, [], log)
   const listening = Promise.withResolvers<Listener>()
+  const [failure, ending] = [Promise.withResolvers<Error>(), Promise.withResolvers<unknown>()]
+  const chunks: Uint8Array[] = []
   networkOfNode().listen(
     '127.0.0.1:0',
     (link) => {
       let session: TlsSession | undefined
       const data = (received: Uint8Array): void => {
         const certificate = required(files.current, 'the node has a certificate')
-        if (session !== undefined) link.write(Buffer.from(JSON.stringify(session)))
-        else link.startTls?.({ certificate, received }, (secured) => (session = secured))
+        if (session === undefined)
+          link.startTls?.({ certificate, received }, (secured) => (session = secured))
+        else if (received.length === 1 && chunks.length === 0)
+          link.write(Buffer.from(JSON.stringify(session)))
+        else {
+          chunks.push(received)
+          link.pause()
+          setImmediate(() => link.resume())
+        }
       }
-      return { data, closed: () => {} }
+      const closed = (error?: Error): void => {
+        ending.resolve(error)
+        if (error?.message.includes('handshake')) failure.resolve(error)
+      }
+      return { data, closed }
     },
     (_error, listener) => listening.resolve(listener),
   )
   const listener = await listening.promise
   onTestFinished(() => listener.close())
+  const address = parseAddress(listener.address)
   const shake = async (options: tls.ConnectionOptions = {}) => {
-    const socket = tls.connect({ ...parseAddress(listener.address), ca: other.ca, ...options })
+    const socket = tls.connect({ ...address, ca: other.ca, ...options })
     let session: Buffer | undefined
     socket.on('session', (ticket) => (session = ticket)).write('?')
+    socket.on('end', () => socket.destroy(new Error('the node has closed the connection')))
     const [answer] = await once(socket, 'data')
     const isResumed = socket.isSessionReused()
     socket.destroy()
     return { seen: (JSON.parse(answer) as TlsSession).clientCertificate, session, isResumed }
   }
   const seen = async (options?: tls.ConnectionOptions) => (await shake(options)).seen
-  return { files, log, tlsCert, caFile, shake, seen }
+  return {
+    files,
+    log,
+    tlsCert,
+    caFile,
+    shake,
+    seen,
+    address,
+    received: chunks,
+    closed: failure.promise,
+    ended: ending.promise,
+  }
 }
 
 test('a valid certificate gives its URIs, DNS names and subject, also through an intermediate', async () => {
@@ -128,6 +156,55 @@ test.for(['TLSv1.2', 'TLSv1.3'] as const)(
     expect((await shake({ ...options, session })).seen).toMatchObject(noNames)
   },
 )
+
+test('a handshake with an overlong chain is ended before its signatures are checked', async () => {
+  const { seen, closed } = await listen(trusted.ca)
+  const { cert, key } = await trusted.issue()
+  const copies = (bytes: number) =>
+    cert + other.ca.repeat(bytes / new X509Certificate(other.ca).raw.length)
+  expect((await seen({ key, cert: copies(8000) }))?.subjects).toEqual(['CN=client'])
+  await expect(seen({ key, cert: copies(13_000) })).rejects.toThrow()
+  expect(await closed).toMatchObject({ code: 'ERR_SSL_EXCESSIVE_MESSAGE_SIZE' })
+})
+
+test('everything that a client sends arrives in order, also after a pause and when it ends at once', async () => {
+  const { address, received, ended } = await listen(trusted.ca)
+  const sent = randomBytes(1024 * 1024)
+  tls
+    .connect({ ...address, ca: other.ca, ...(await trusted.issue()) })
+    .end(sent)
+    .resume()
+  expect(await ended).toBeUndefined()
+  expect(Buffer.concat(received).equals(sent)).toBe(true)
+})
+
+test('costly handshakes get half of the time, and another address is served next', () => {
+  const timers: { fire(): void; delayMs: number }[] = []
+  const ran: string[] = []
+  let nowMs = 0
+  const setTimer = (fire: () => void, delayMs: number) => timers.push({ fire, delayMs })
+  const pace = new HandshakePace({ monotonicMs: () => nowMs, setTimer })
+  const add = (source: string, costMs: number) => {
+    const run = (): void => {
+      ran.push(`${source} at ${nowMs}`)
+      nowMs += costMs
+    }
+    pace.add(source, { run, abort: () => {} })
+  }
+  for (let count = 0; count < 4; count++) add('stranger', 100)
+  add('honest', 1)
+  for (const { fire, delayMs } of timers) {
+    nowMs += delayMs
+    fire()
+  }
+  expect(ran).toEqual([
+    'stranger at 0',
+    'stranger at 200',
+    'honest at 400',
+    'stranger at 401',
+    'stranger at 602',
+  ])
+})
 
 test('each file is reloaded while the other is broken, and a broken one is logged once', async () => {
   const { seen, files, log, caFile, tlsCert } = await listen(trusted.ca)

@@ -7,16 +7,20 @@ import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { Simulation } from '@quorate/actors/testing'
+import type { TokenResult } from '@quorate/node/access/external-identity'
+import {
+  IssuerClient,
+  type IssuerClientOptions,
+} from '@quorate/node/access/issuer/issuer-client.io'
+import { parseServerConfig } from '@quorate/node/config/config'
+import { openIssuer } from '@quorate/node/config/issuer.io'
+import { recordingLog } from '@quorate/node/observe/log'
+import { createNodeDisk } from '@quorate/node/storage/disk/disk.io'
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { ClientCertificates } from '../../../cluster-tests/src/process/client-certificates.ts'
-import { SigningKey } from '../../../cluster-tests/src/process/signing-key.ts'
-import type { TokenResult } from '../../src/access/external-identity.ts'
-import { IssuerClient, type IssuerClientOptions } from '../../src/access/issuer/issuer-client.io.ts'
-import { parseServerConfig } from '../../src/config/config.ts'
-import { openIssuer } from '../../src/config/issuer.io.ts'
-import { recordingLog } from '../../src/observe/log.ts'
-import { createNodeDisk } from '../../src/storage/disk/disk.io.ts'
+import { ClientCertificates } from '../../src/process/client-certificates.ts'
+import { SigningKey } from '../../src/process/signing-key.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-issuer-'))
 afterAll(() => rmSync(folder, { recursive: true }))
@@ -102,13 +106,13 @@ describe('a node with an issuer', () => {
     const log = recordingLog()
     const config = configOf({ oidcAudience: 'quorate', oidcCa: authority.caFile, ...flags })
     const dependencies = { disk: createNodeDisk(), host: simulation.host('n1'), log }
-    const { verifier } = await openIssuer(config, dependencies)
+    const { verifier, signIn } = await openIssuer(config, dependencies)
     const verify = (claims: object, signer = key) => {
       const exp = Date.now() / 1000 + 600
       const token = signer.sign({ iss: config.oidcIssuer, aud: ['quorate'], exp, ...claims })
       return new Promise<TokenResult>((resolve) => verifier.verify(token, 'client', resolve))
     }
-    return { verify, log, refresh: () => simulation.runUntil(simulation.nowMs + 20_000) }
+    return { verify, signIn, log, refresh: () => simulation.runUntil(simulation.nowMs + 20_000) }
   }
 
   test('accepts the tokens of Kubernetes, whose API server needs the current token of the pod', async () => {
@@ -152,6 +156,43 @@ describe('a node with an issuer', () => {
     writeFileSync(join(data, 'issuer-keys'), '{}')
     expect(await login(url)).toBe('unchecked')
   })
+
+  test.for(['client_secret_basic', 'client_secret_post'])(
+    "redeems a code with the console's secret by %s, and takes the ID token nowhere else",
+    async (method) => {
+      const { url, pages, logins } = await serve()
+      pages[discoveryPath] = {
+        ...pages[discoveryPath],
+        authorization_endpoint: `${url}/auth`,
+        token_endpoint: `${url}/token`,
+        token_endpoint_auth_methods_supported: [method],
+        scopes_supported: ['openid', 'email', 'phone'],
+      }
+      const claims = { iss: url, aud: 'console', sub: 'ada', exp: Date.now() / 1000 + 600 }
+      let form = new URLSearchParams()
+      pages['/token'] = async (response: ServerResponse, request: IncomingMessage) => {
+        form = new URLSearchParams(await text(request))
+        response.end(JSON.stringify({ id_token: key.sign(claims), refresh_token: 'next' }))
+      }
+      const oidcClientSecretFile = join(folder, 'secret')
+      writeFileSync(oidcClientSecretFile, 'a:b\n')
+      const flags = { oidcIssuer: url, oidcClientId: 'console', oidcClientSecretFile }
+      const { verify, signIn } = await open(flags)
+      expect(await verify(claims)).toEqual({ refused: 'the token is not for the audience quorate' })
+      expect(signIn?.authorization()).toEqual({
+        endpoint: `${url}/auth`,
+        scopes: ['openid', 'email'],
+      })
+      const grant = { code: 'code', codeVerifier: 'verifier', redirectUri: 'https://a.test/' }
+      const result = await new Promise((resolve) => signIn?.redeem(grant, 'client', resolve))
+      expect(result).toMatchObject({ idToken: { subject: 'ada' }, refreshToken: 'next' })
+      expect([logins.at(-1), form.get('client_secret')]).toEqual(
+        method === 'client_secret_post'
+          ? [undefined, 'a:b']
+          : [`Basic ${btoa('console:a%3Ab')}`, null],
+      )
+    },
+  )
 
   const usual = { oidcIssuer: 'https://127.0.0.1:1', oidcAudience: 'quorate' }
   test.for<[object, string]>([
