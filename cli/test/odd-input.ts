@@ -292,6 +292,12 @@ const rights: Readonly<Record<string, readonly Row[]>> = {
     ['x'.repeat(256), 'is not a transactional id'],
     ['app-*', accepted],
   ],
+  '--acl': [
+    ['orders', 'is not an operation and a resource'],
+    ['FLY topic orders', 'has an unknown operation'],
+    ['WRITE topic orders', 'use --produce orders'],
+    ['DESCRIBE topic orders', accepted],
+  ],
   '--publish': subjectGrant,
   '--subscribe': subjectGrant,
 }

@@ -3,6 +3,7 @@
 // group id.
 
 import { type DiagnoseReply, type Diagnosis, type Finding, isLetterTopic } from '@quorate/protocol'
+import type { User } from '../../access/table.ts'
 import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import { stayingNodes } from '../../metadata/execute-nodes.ts'
@@ -32,6 +33,7 @@ type Context = Needs<
   | 'peers'
   | 'held'
   | 'fullDisks'
+  | 'diskCaps'
   | 'shares'
 >
 
@@ -45,6 +47,8 @@ interface Subject {
  * without a quorum.
  */
 const synchronizeMs = 300
+/** The grants of at most this many users are compared with each topic. */
+const usersAtCapMax = 20
 
 function* handleDiagnose(context: Context, request: ApiRequest<'diagnose'>): ReplyTask<'diagnose'> {
   const body = request.body
@@ -83,9 +87,19 @@ function roundOf(
     hasQuorum,
     hasThreeNodes: stayingNodes(context.metadata().state).length >= 3,
     fullDisks: fullDisksOf(context, answers),
+    usersAtCap: usersAtCap(context, request),
     metadata: context.metadata(),
     isLimited: !seesAll(context, request),
   }
+}
+
+function usersAtCap(context: Context, request: AnyRequest): User[] {
+  const { diskCaps, guard } = context
+  const names = seesAll(context, request) ? diskCaps.users() : [request.caller.login?.user ?? '']
+  return names
+    .filter((name) => diskCaps.isExceeded(name))
+    .slice(0, usersAtCapMax)
+    .flatMap((name) => guard.current.table?.users.get(name) ?? [])
 }
 
 /** Combines the gossip about full disks, which covers older nodes too, with the answers, which are more recent. */

@@ -11,6 +11,7 @@ import {
   replayPartition,
 } from '@quorate/protocol'
 import { groupBy } from '@quorate/protocol/private'
+import type { User } from '../../access/table.ts'
 import { ratioOf } from '../../limits/watched-limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { MetadataMachine, TopicMetadata } from '../../metadata/machine.ts'
@@ -46,6 +47,8 @@ export interface DiagnosisContext {
   /** True if the cluster has at least three nodes that are not leaving. */
   readonly hasThreeNodes: boolean
   readonly fullDisks: FullDisks
+  /** Some users that have reached their disk cap. A caller without the role monitor learns only of itself. */
+  readonly usersAtCap: readonly User[]
   readonly metadata: MetadataMachine
   /** True if the caller lacks the role monitor, so that the diagnosis must not describe the nodes. */
   readonly isLimited: boolean

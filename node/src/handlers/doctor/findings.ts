@@ -49,7 +49,7 @@ import {
   timeoutAdvice,
 } from './failures.ts'
 import { changingProtocol, kafkaFindings, partlyCommitted } from './kafka-groups.ts'
-import { disksFull, intakeRefuses, limitFindings, walBehind } from './refusals.ts'
+import { diskCapReached, disksFull, intakeRefuses, limitFindings, walBehind } from './refusals.ts'
 import { twoReplicas } from './replicas.ts'
 import { neverMs } from './summary.ts'
 import { thresholds } from './thresholds.ts'
@@ -80,6 +80,7 @@ export function diagnosisOf(facts: Facts): Diagnosis {
     disksFull(facts),
     ...findings,
     intakeRefuses(facts),
+    diskCapReached(facts),
     walBehind(facts),
     ...limitFindings(facts),
     scheduleAhead(facts),

@@ -383,3 +383,14 @@ test('the cap outlasts a failover and a restart, and a dead node blocks no user 
   cluster.untilReady()
   expect([full.send(victim), free.send(victim)]).toEqual([exceeded, 'ok'])
 })
+
+test('doctor names a user at its cap for the topics of that user, but not to other users', () => {
+  const [tenant, other] = [new Tenant(), new Tenant()]
+  tenant.fill()
+  const diagnose = (by: Login, name: string) => by.call('diagnose', { name }).diagnoses[0]
+  const refused = { verdict: 'sends-refused', cause: expect.stringContaining(tenant.user) }
+  expect(diagnose(rig.owner, tenant.topic)).toMatchObject(refused)
+  expect(diagnose(tenant.at(), tenant.topic)).toMatchObject(refused)
+  expect(diagnose(rig.owner, other.topic).verdict).toBe('healthy')
+  expect(diagnose(rig.as([`consume ${tenant.topic}`]), tenant.topic).verdict).toBe('healthy')
+})
