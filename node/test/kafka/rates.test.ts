@@ -80,10 +80,9 @@ describe('a produce rate', () => {
     const servedBytes = (rig.started.length - before) * flood.bytes
     expect(Math.abs(servedBytes - 10 * rate)).toBeLessThanOrEqual(flood.bytes + rate / 10)
     rig.serve(3000)
-    const idsByCaller = Map.groupBy(rig.started, ({ caller }) => caller)
-      .values()
-      .map((requests) => requests.map(({ records }) => records?.pieces[0]?.[0]))
-    expect([...idsByCaller]).toEqual(Array(flood.connections).fill([...frames.keys()]))
+    const byCaller = [...Map.groupBy(rig.started, ({ caller }) => caller).values()]
+    const ids = byCaller.map((requests) => requests.map(({ records }) => records?.pieces[0]?.[0]))
+    expect(ids).toEqual(Array(flood.connections).fill([...frames.keys()]))
     expect(rig.closings).toEqual([])
   })
 

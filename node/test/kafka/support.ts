@@ -111,7 +111,8 @@ export class KafkaTestClient {
   presentCertificate(cert: string): void {
     let isSecured = false
     const link = this.#link as ByteLink
-    link.secure!({ ca: undefined, cert }, () => {
+    const settings = { ca: undefined, cert }
+    link.secure!(settings, () => {
       isSecured = true
     })
     this.#cluster.until('the TLS handshake has ended', () => isSecured)

@@ -59,9 +59,43 @@ def consume():
     consumer.close()
 
 
+def report_throttle(api):
+    return lambda event: event.throttle_time > 0 and print("throttled", api)
+
+
+def report_key(error, message):
+    print("failed" if error else "acknowledged", message.key().decode(), error or "")
+
+
+def round_trip():
+    unread = set()
+    producer = Producer({**settings, "throttle_cb": report_throttle("produce")})
+    for line in sys.stdin:
+        unread.add(line.strip())
+        producer.produce(topic, key=line.strip(), value="x" * 10_000, callback=report_key)
+        producer.poll(0)
+    producer.flush()
+    group = {"group.id": topic, "auto.offset.reset": "earliest"}
+    consumer = Consumer({**settings, **group, "throttle_cb": report_throttle("fetch")})
+    consumer.subscribe([topic])
+    while unread:
+        message = consumer.poll(0.2)
+        if message is None:
+            continue
+        if message.error():
+            print("failed", message.error())
+            continue
+        key = message.key().decode()
+        print("received" if key in unread else "repeated", key, message.partition())
+        unread.discard(key)
+    consumer.close()
+
+
 if role == "produce":
     produce()
 elif role == "transact":
     transact()
+elif role == "round-trip":
+    round_trip()
 else:
     consume()

@@ -24,15 +24,15 @@ const commands = {
 export type KafkaLibrary = keyof typeof commands
 export const kafkaLibraries = Object.keys(commands) as KafkaLibrary[]
 
-/** Kafka's Java client has only the role `consume`. */
+/** Kafka's Java client has only the roles `consume` and `round-trip`. */
 export type KafkaProgram = KafkaLibrary | 'java'
-const javaConsumer = [
+const javaCommand = (role: Role) => [
   'java',
   ...shortRunOptions,
   '-Dlog4j2.level=WARN',
   '-cp',
   join(kafkaFolder, 'libs/*'),
-  join(sources, 'java/GroupMember.java'),
+  join(sources, role === 'round-trip' ? 'java/RoundTrip.java' : 'java/GroupMember.java'),
 ]
 
 export function areKafkaClientsInstalled(): boolean {
@@ -49,7 +49,7 @@ export interface ClientTarget {
 }
 
 /** kcat has no role `transact`, because it cannot be told to abort. */
-type Role = 'produce' | 'transact' | 'consume'
+type Role = 'produce' | 'transact' | 'consume' | 'round-trip'
 
 export class ClientProgram {
   readonly sent: string[] = []
@@ -66,7 +66,7 @@ export class ClientProgram {
   readonly #exit: Promise<number | null>
 
   constructor(library: KafkaProgram, role: Role, target: ClientTarget) {
-    const [file, ...script] = library === 'java' ? javaConsumer : commands[library]
+    const [file, ...script] = library === 'java' ? javaCommand(role) : commands[library]
     const words =
       library === 'kcat' ? kcatArguments(role, target) : [role, target.brokers, target.topic]
     const child = spawn(file!, [...script, ...words], {
