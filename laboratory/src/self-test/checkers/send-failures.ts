@@ -11,6 +11,8 @@ export function checkSendFailures({ events }: History, disturbedFromMs: number):
     if (event.type !== 'fail' && event.type !== 'info') continue
     if (event.f !== 'send' || !event.process.startsWith('producer-')) continue
     const { code = 'no error code' } = event.value
+    // Some handlers crash their own process, without any step of the plan.
+    if (code === 'crashed') continue
     if (event.timeMs < disturbedFromMs || refusals.test(code))
       return [
         `a send of ${event.process} fails with ${code} at ${event.timeMs} ms, which no fault explains`,

@@ -97,6 +97,7 @@ export class ClientLinkFaults {
       publish: (subject, payload, headers) => link.publish(subject, payload, headers),
       subscribe: (subject, receive) => link.subscribe(subject, receive),
       close: () => link.close(),
+      restartTimeouts: (subjects) => link.restartTimeouts?.(subjects),
       request: (subject, payload, timeoutMs, done, headers) => {
         if (this.#hits('lose-requests')) {
           host.setTimer(() => done('timeout', undefined), timeoutMs)

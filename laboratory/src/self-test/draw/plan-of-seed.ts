@@ -113,7 +113,7 @@ function drawnPlan(seed: number, kind: PlanKind = 'sim'): Plan {
   if (kind === 'sim-kafka')
     return kafkaSceneOf(seed) ?? draw(withKafka(planInTurn(seed, kindsUnderKafka), seed), seed)
   if (kind === 'sim-quotas')
-    return quotaSceneOf(seed) ?? draw(withQuotas(planInTurn(seed, kindsUnderQuotas)), seed)
+    return quotaSceneOf(seed) ?? draw(withQuotas(planInTurn(seed, kindsUnderQuotas), seed), seed)
   if (kind === 'sim-streams') {
     const kafkaPlan = (): Plan => drawnPlan(seed + seedsApart, 'sim-kafka')
     return draw(streamsPlans(seed, kafkaPlan), seed)

@@ -18,11 +18,18 @@ export const kindsUnderQuotas: readonly PlanKind[] = [
 
 /** Each producer sends about this many bytes per second, which is more than the lowest rates allow. */
 const loadBytesPerSecond = 5_000
+/** This is the client's own value. A node says only once a second that a write waits, so a shorter one would expire. */
+const writeTimeoutMs = 5_000
 const valueBytesMax = 1_500
 /** A batch must have this much room beside its largest value. */
 const batchOverheadBytes = 128
 /** In plans that last longer than this, tokens and limits last longer too, which limits the cost of a run. */
 const usualDurationMs = 12_000
+
+/** One seed in this many has no faults, so that every send must succeed. */
+const undisturbedEvery = 12
+/** This delivery timeout is enough for a cluster without faults, but not for a backlog under a rate. */
+const shortDeliveryMs = 1_500
 
 const sections = fc.record<PlanQuotas>({
   tokenMs: fc.constantFrom(1_500, 3_000, 5_000),
@@ -50,8 +57,20 @@ function withMoreDoors(base: Plan): fc.Arbitrary<Plan> {
 }
 
 /** Returns a generator of plans in which the clients of `base` are users with quotas. */
-export function withQuotas({ users: _, ...base }: Plan): fc.Arbitrary<Plan> {
-  const { formedAtLevel: __, ...settings } = base.settings
+export function withQuotas(base: Plan, seed: number): fc.Arbitrary<Plan> {
+  return seed % undisturbedEvery === 0 ? asUsers(base).map(undisturbed) : asUsers(base)
+}
+
+/** Removes everything that excuses a failed send. Tokens still expire, and rates still change. */
+function undisturbed({ provoke: _, heal: __, ...plan }: Plan): Plan {
+  const deliveryTimeoutMs = Math.max(plan.settings.deliveryTimeoutMs, shortDeliveryMs)
+  const quotas = { ...tameQuotas, ...plan.quotas, outageMs: 0, connections: 0, diskCaps: 0 }
+  return { ...plan, settings: { ...plan.settings, deliveryTimeoutMs }, steps: [], quotas }
+}
+
+function asUsers({ users: _, ...base }: Plan): fc.Arbitrary<Plan> {
+  const { formedAtLevel: __, ...given } = base.settings
+  const settings = { ...given, writeTimeoutMs }
   return fc
     .tuple(withMoreDoors({ ...base, settings }), fc.noBias(sections))
     .map(([plan, drawn]) => {
@@ -86,8 +105,8 @@ function scene(quotas: Partial<PlanQuotas>, rest: Partial<Plan> = {}): Plan {
 }
 
 const scenes: readonly Plan[] = [
-  // Producers and readers stay over their rates for the lifetimes of several tokens.
-  scene({}),
+  // Producers and readers stay over their rates for the lifetimes of several tokens, and for longer than the delivery timeout.
+  scene({}, { settings: { ...calm.settings, deliveryTimeoutMs: shortDeliveryMs } }),
   // Kafka clients share the rates of their users with native clients.
   scene({}, { kafka }),
   // Tokens expire during outages of the issuer, while clients keep sending requests.

@@ -75,7 +75,7 @@ class ChatClient {
           if (link === undefined) return
           const greet = (exporter: string) =>
             this.#greet(link, this.#login?.(info, exporter)?.fields)
-          if (info['tls_required'] === true)
+          if (info['tls_available'] === true)
             link.secure?.('unverified', (exporter) => greet(exporter()))
           else greet('')
         },

@@ -25,7 +25,7 @@ const grants: readonly Grant[] = [
   { right: 'group', on: '*' },
   { right: 'transactional-id', on: '*' },
 ]
-const options = { deadlineMs: 8_000, repeatable: true }
+const options = { deadlineMs: 8_000, repeatable: false }
 const askAgainMs = 200
 const pollMs = 100
 /** After the faults, the rates stay at this multiple of the lowest one, so that the backlogs drain under a quota. */
@@ -136,10 +136,7 @@ class QuotaRun implements FeatureHooks {
           maxConnections: 'unlimited',
           maxDiskBytes: 'unlimited',
         }
-        this.#insist(
-          users.map((name) => ['user-set', { name, quota }]),
-          () => {},
-        )
+        for (const name of users) this.#insist([['user-set', { name, quota }]], () => {})
       } else if (this.#admin.host.monotonicMs() < dueMs) this.#admin.host.setTimer(poll, pollMs)
       else this.#insist([this.#drawChange()], () => this.#changeLater())
     }

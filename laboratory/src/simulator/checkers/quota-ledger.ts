@@ -13,6 +13,8 @@ export interface NodeClocks {
 /** A connection whose client has presented a token or a certificate. */
 export interface WatchedLogin {
   readonly user: string
+  /** True at the NATS door, where a connection pays for its reads in advance, and may then read while its user is in debt. */
+  readonly prepays?: boolean
   /** The latest expiry among the tokens that have arrived. It is `Infinity` for a certificate. */
   expiresMs: number
   /** The time of the node's first answer to a request, by which it has admitted the connection. */
@@ -28,6 +30,8 @@ export type RecordBytes = Readonly<Record<RateName, number>>
 const burstMs = 1_000
 /** A node closes the surplus connections within this time after their limit was lowered. */
 const evictMs = 100
+/** A connection that prepays its reads does so for this much time, and its last answer may exceed that. */
+const prepaidMs = 200
 const rateNames: readonly RateName[] = ['produceRate', 'consumeRate']
 
 export class QuotaLedger {
@@ -57,7 +61,7 @@ export class QuotaLedger {
     const arrivedWallMs = this.#clocks.wallMs()
     const served = {
       produceRate: account.produceRate.arrived(arrivedMs),
-      consumeRate: account.consumeRate.arrived(arrivedMs),
+      consumeRate: account.consumeRate.arrived(arrivedMs, login.prepays ? login : undefined),
     }
     return (bytes) => {
       const nowMs = this.#clocks.monotonicMs()
@@ -132,15 +136,19 @@ interface Charge {
   readonly bytes: number
   /** The bytes that the user had been allowed when the request arrived, without those that it may have saved up. */
   readonly allowedBefore: number
+  /** The request's connection, if it may have paid in advance. */
+  readonly prepayer: WatchedLogin | undefined
 }
 
 /**
  * Checks one rate of one user. A request may put the user into debt, but no request with records may be served until the
- * debt is paid. The rule therefore needs no tolerance: take a request, and any earlier moment. The requests that came
- * after that moment, and were answered before this one arrived, must fit into what the user was allowed until its answer.
+ * debt is paid. Take a request, and any earlier moment. The requests that came after that moment, and were answered before
+ * this one arrived, must fit into what the user was allowed until its answer. The only tolerance is for prepaid reads.
  */
 class RateAccount {
   #bytesPerSecond = Number.POSITIVE_INFINITY
+  /** The highest of the rates so far, at which a connection may have paid in advance. */
+  #highestRate = 0
   /** The bytes that the rates have allowed up to `#allowedAtMs`. */
   #allowed = 0
   #allowedAtMs = 0
@@ -155,10 +163,15 @@ class RateAccount {
     } else this.#allowed = this.#allowedAt(nowMs) + burstOf(Math.max(0, bytesPerSecond - before))
     this.#allowedAtMs = nowMs
     this.#bytesPerSecond = bytesPerSecond
+    if (Number.isFinite(bytesPerSecond))
+      this.#highestRate = Math.max(this.#highestRate, bytesPerSecond)
   }
 
   /** Returns the function that records the request's answer, and returns the debt despite which it was served. */
-  arrived(arrivedMs: number): (bytes: number, answeredMs: number) => number {
+  arrived(
+    arrivedMs: number,
+    prepayer?: WatchedLogin,
+  ): (bytes: number, answeredMs: number) => number {
     if (this.#bytesPerSecond === Number.POSITIVE_INFINITY) return () => 0
     const charges = this.#charges
     const allowedBefore = this.#allowedAt(arrivedMs) - burstOf(this.#bytesPerSecond)
@@ -167,13 +180,20 @@ class RateAccount {
       const allowed = this.#allowedAt(answeredMs)
       let used = 0
       let debt = 0
+      let largest = 0
+      const prepayers = new Set(prepayer && [prepayer])
       for (const earlier of charges.toReversed()) {
         if (earlier.answeredMs >= arrivedMs) continue
         used += earlier.bytes
-        debt = Math.max(debt, Math.floor(used - (allowed - earlier.allowedBefore)))
+        if (earlier.prepayer !== undefined) {
+          prepayers.add(earlier.prepayer)
+          largest = Math.max(largest, earlier.bytes)
+        }
+        const prepaid = prepayers.size * ((this.#highestRate * prepaidMs) / 1000 + largest)
+        debt = Math.max(debt, Math.floor(used - prepaid - (allowed - earlier.allowedBefore)))
       }
       const position = charges.findLastIndex((each) => each.arrivedMs <= arrivedMs) + 1
-      charges.splice(position, 0, { arrivedMs, answeredMs, bytes, allowedBefore })
+      charges.splice(position, 0, { arrivedMs, answeredMs, bytes, allowedBefore, prepayer })
       return debt
     }
   }

@@ -34,6 +34,7 @@ export class DoorWatch {
   readonly link: NetworkLink
   readonly #context: WatchContext
   readonly #wire: WireReader
+  readonly #prepays: boolean
   /** The unanswered requests, by their reply subject or correlation id. */
   readonly #open = new Map<string | number, (answer: Uint8Array) => void>()
   #login: WatchedLogin | undefined
@@ -44,6 +45,7 @@ export class DoorWatch {
 
   constructor(context: WatchContext, door: 'nats' | 'kafka', link: NetworkLink) {
     this.#context = context
+    this.#prepays = door === 'nats'
     this.#wire = door === 'nats' ? this.#natsReader() : this.#kafkaReader()
     this.link = this.#watched(link)
   }
@@ -71,7 +73,7 @@ export class DoorWatch {
       startTls: (side, secured) =>
         link.startTls?.(side, (session) => {
           const user = session.clientCertificate?.dnsNames[0]
-          if (user !== undefined) this.#login = { user, expiresMs: Number.POSITIVE_INFINITY }
+          if (user !== undefined) this.#begin(user, Number.POSITIVE_INFINITY)
           this.#state = 'read'
           secured(session)
         }),
@@ -86,11 +88,15 @@ export class DoorWatch {
     }
   }
 
+  #begin(user: string, expiresMs: number): void {
+    this.#login = { user, expiresMs, prepays: this.#prepays }
+  }
+
   #presented(text: string): void {
     const token = /eyJ[\w-]+\.[\w-]+\.\w+/.exec(text)?.[0]
     if (token === undefined) return
     const expiresMs = expiryOf(token)
-    if (this.#login === undefined) this.#login = { user: subjectOf(token), expiresMs }
+    if (this.#login === undefined) this.#begin(subjectOf(token), expiresMs)
     else if (expiresMs > this.#login.expiresMs) {
       this.#replacedExpiryMs = Math.min(this.#replacedExpiryMs, this.#login.expiresMs)
       this.#login.expiresMs = expiresMs
