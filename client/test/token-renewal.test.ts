@@ -1,5 +1,6 @@
 // How a client renews its token, against scripted nodes in simulated time. A node ends a login when its token expires.
 
+import type { Host } from '@quorate/actors'
 import { Simulation } from '@quorate/actors/testing'
 import { joinChunks, type QuorateError } from '@quorate/protocol'
 import { describe, expect, test } from 'vitest'
@@ -13,18 +14,8 @@ const hour = 60 * minute
 
 type Source = (done: (result: string | Error) => void) => void
 
-function scene({ wallOffsetMs = 0, canRelogIn = true } = {}) {
-  const simulation = new Simulation(1)
-  const host = simulation.host('client', { wallOffsetMs })
-  const nodeHost = simulation.host('nodes')
+function scriptedNodes(nodeHost: Host, canRelogIn: boolean) {
   const nodes = { dials: 0, logins: 0, expired: 0, refusal: '', hangUps: new Set<() => void>() }
-  let serial = 0
-  const issue = (lifetimeMs = 5 * minute, ageMs = 0): string => {
-    const iat = (nodeHost.wallMs() - ageMs) / 1000
-    const claims = { iss: 'https://issuer', sub: 'shop', iat, exp: iat + lifetimeMs / 1000 }
-    serial += 1
-    return `eyJhbGc.${Buffer.from(JSON.stringify(claims)).toString('base64url')}.hunter${serial}`
-  }
   const network: ByteNetwork = {
     connect(_address, handlers, open) {
       let isClosed = false
@@ -73,6 +64,21 @@ function scene({ wallOffsetMs = 0, canRelogIn = true } = {}) {
         say(`INFO ${JSON.stringify({ quorate_relogin: canRelogIn })}\r\n`)
       })
     },
+  }
+  return { nodes, network }
+}
+
+function scene({ wallOffsetMs = 0, canRelogIn = true } = {}) {
+  const simulation = new Simulation(1)
+  const host = simulation.host('client', { wallOffsetMs })
+  const nodeHost = simulation.host('nodes')
+  const { nodes, network } = scriptedNodes(nodeHost, canRelogIn)
+  let serial = 0
+  const issue = (lifetimeMs = 5 * minute, ageMs = 0): string => {
+    const iat = (nodeHost.wallMs() - ageMs) / 1000
+    const claims = { iss: 'https://issuer', sub: 'shop', iat, exp: iat + lifetimeMs / 1000 }
+    serial += 1
+    return `eyJhbGc.${Buffer.from(JSON.stringify(claims)).toString('base64url')}.hunter${serial}`
   }
   const warnings: string[] = []
   const warn = (_code: string, text: string) => void warnings.push(text)
@@ -181,6 +187,21 @@ describe('after a login has expired', () => {
     expect([nodes.expired, core.openLinks]).toEqual([2, []])
     expect(warnings.at(-1)).toMatch(/^no connection to n\d:4222: it is down/)
     expect(issuer.calls).toBeLessThan(70)
+    issuer.source = healthy
+    run(12_000)
+    expect(core.openLinks).toHaveLength(1)
+  })
+
+  test('a source that is late with the next token fails no call for good', () => {
+    const { issuer, issue, core, start, run } = scene()
+    const [healthy, token] = [issuer.source, issue()]
+    issuer.source = (done) => done(token)
+    start(5 * minute + 100)
+    const errors: unknown[] = []
+    core.call('$Q.1.list', {}, { deadlineMs: 1000, repeatable: true }, (each) => errors.push(each))
+    run(2000)
+    const message = expect.stringContaining('the function has no newer one yet')
+    expect(errors).toMatchObject([{ code: 'QUORATE_CONNECTION_FAILED', retriable: true, message }])
     issuer.source = healthy
     run(12_000)
     expect(core.openLinks).toHaveLength(1)

@@ -3,7 +3,7 @@
 import { createPrivateKey, createPublicKey, sign } from 'node:crypto'
 import { decodeNkeySeed, encodePublicNkey, type LoginCredentials } from '@quorate/protocol/private'
 import type { CredentialLogin, Info } from '../transport/handshake.ts'
-import { Token } from '../transport/token.ts'
+import { LoginToken } from '../transport/token.ts'
 import type { TokenRenewalOptions } from '../transport/token-renewal.ts'
 
 /** The PKCS#8 encoding of an Ed25519 private key, up to its 32 key bytes. */
@@ -16,7 +16,7 @@ export function credentialLogin(login: LoginCredentials, origin: string): Creden
     return { name: `the NKey ${origin}`, fields: (info) => nkeyFields(nkeySeed, info) }
   }
   if (token !== undefined) {
-    const fixed = new Token(token)
+    const fixed = new LoginToken(token)
     return {
       name: `the token ${origin}`,
       fields: () => fixed.fields(user),

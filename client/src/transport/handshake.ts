@@ -82,13 +82,13 @@ export function needsTls(security: LinkSecurity, info: Info, isLoopback: boolean
 
 /**
  * Returns the error for an -ERR line that concerns the login, or undefined for any other line. `refused` is called if
- * the node has rejected the credentials, and may return advice.
+ * the node has rejected the credentials, and may return advice or the error itself.
  */
 export function loginError(
   address: string,
   security: LinkSecurity,
   text: string,
-  refused: () => string | undefined,
+  refused: () => Error | string | undefined,
 ): Error | undefined {
   if (/^authentication timeout/i.test(text)) return new UndecidedLogin('the login took too long')
   if (/^maximum .*connections exceeded/i.test(text)) {
@@ -102,6 +102,7 @@ export function loginError(
   const advice = refused() ?? login?.refusalAdvice?.()
   // The next attempt may have a new token, so an expiry is not a refusal yet.
   if (hasExpired) return new UndecidedLogin('the token has expired')
+  if (advice instanceof Error) return advice
   const name = security.secretLogin === undefined ? login?.name : 'the cluster secret'
   const problem =
     name === undefined

@@ -5,7 +5,7 @@ import { apiSubject } from '@quorate/protocol'
 import { Mismatch, operations, readJson } from '@quorate/protocol/private'
 import { BlockedLogin, type Info, type RenewedLogin } from './handshake.ts'
 import type { Link } from './link.ts'
-import type { Token } from './token.ts'
+import type { LoginToken } from './token.ts'
 import type { TokenFollower } from './token-renewal.ts'
 
 /** How long a link waits for its first token. A node closes a connection that has not logged in after 5 seconds. */
@@ -23,8 +23,8 @@ export class TokenLogin implements TokenFollower {
   readonly #host: Host
   readonly #link: TokenLoginLink
   /** The token of the latest CONNECT. */
-  #sent: Token | undefined
-  #newest: Token | undefined
+  #sent: LoginToken | undefined
+  #newest: LoginToken | undefined
   /** True once the link is open, if its node takes a further CONNECT. */
   #canRenew = false
   #timer: TimerHandle | undefined
@@ -46,7 +46,7 @@ export class TokenLogin implements TokenFollower {
     this.failed(new Error(`${this.#login.tokens.name} has not returned yet`))
   }
 
-  offered(token: Token): void {
+  offered(token: LoginToken): void {
     this.#stopTimer()
     this.#newest = token
     if (this.#sent === undefined) this.#send(token)
@@ -65,11 +65,16 @@ export class TokenLogin implements TokenFollower {
     this.#renew()
   }
 
-  /** Called when the node has refused the token or has ended its login. Returns what the user should check. */
-  refused(): string | undefined {
-    const { tokens } = this.#login
-    if (this.#sent !== undefined) tokens.refused(this.#sent)
-    return this.#sent?.refusalAdvice(tokens.nowMs())
+  /**
+   * Called when the node has refused the token or has ended its login. Returns what the user should check, or an error
+   * if the client only has to wait for the next token. A refusal would be final, and end a backup or a consumer.
+   */
+  refused(): BlockedLogin | string | undefined {
+    const [{ tokens }, sent] = [this.#login, this.#sent]
+    if (sent === undefined) return undefined
+    tokens.refused(sent)
+    if (!tokens.isOverdue(sent)) return sent.refusalAdvice(tokens.nowMs())
+    return new BlockedLogin(`the token has expired, and ${tokens.name} has no newer one yet`)
   }
 
   stop(): void {
@@ -86,7 +91,7 @@ export class TokenLogin implements TokenFollower {
     this.#readClock()
   }
 
-  #send(token: Token): void {
+  #send(token: LoginToken): void {
     this.#sent = token
     this.#link.connect(token.fields(this.#login.user))
   }

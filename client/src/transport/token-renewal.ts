@@ -4,7 +4,7 @@
 import type { Host, TimerHandle } from '@quorate/actors'
 import type { ErrorCode } from '@quorate/protocol'
 import { durationText } from '@quorate/protocol/private'
-import { Token } from './token.ts'
+import { LoginToken } from './token.ts'
 
 export interface TokenRenewalOptions {
   readonly host: Host
@@ -20,7 +20,7 @@ export interface TokenRenewalOptions {
 /** A link that logs in with the current token. */
 export interface TokenFollower {
   /** Called with the token for the first login, and later with each token that replaces it. */
-  offered(token: Token): void
+  offered(token: LoginToken): void
   /** Called instead of the first `offered` if there is no token to try. */
   failed(error: Error): void
 }
@@ -33,6 +33,8 @@ const tokenLimits = {
   /** The pause shrinks to this as the token's expiry nears, so that a late replacement still arrives in time. */
   pauseMinMs: 100,
   warningMs: 60_000,
+  /** A node's clock may be this far ahead of the client's estimate. */
+  clockErrorMs: 5_000,
 } as const
 
 export class TokenRenewal {
@@ -43,7 +45,7 @@ export class TokenRenewal {
   readonly #followers = new Set<TokenFollower>()
   /** The links that wait for their first token. Invariant: it is empty unless a call is in progress. */
   readonly #waiting = new Set<TokenFollower>()
-  #token: Token | undefined
+  #token: LoginToken | undefined
   /** The monotonic time at which `#token` arrived. */
   #receivedMs = 0
   /** True if a node has refused `#token` since the source last answered. */
@@ -82,7 +84,7 @@ export class TokenRenewal {
   }
 
   /** Makes the next link ask the source, because a node has refused this token or has ended its login. */
-  refused(token: Token): void {
+  refused(token: LoginToken): void {
     if (token === this.#token) this.#isRefused = true
   }
 
@@ -90,6 +92,11 @@ export class TokenRenewal {
   setClusterTime(nowMs: number): void {
     this.#offsetMs = nowMs - this.#host.monotonicMs()
     this.#schedule()
+  }
+
+  /** Returns true if a client that has logged in before is only late with the successor of this token. */
+  isOverdue({ expiresMs }: LoginToken): boolean {
+    return this.#offsetMs !== undefined && expiresMs <= this.nowMs() + tokenLimits.clockErrorMs
   }
 
   /** Returns the best estimate of the time at the nodes. */
@@ -101,7 +108,7 @@ export class TokenRenewal {
     return Math.max(this.#host.wallMs(), issuedMs + monotonicMs - this.#receivedMs)
   }
 
-  #remainingMs(token: Token | undefined): number {
+  #remainingMs(token: LoginToken | undefined): number {
     return token === undefined ? 0 : token.expiresMs - this.nowMs()
   }
 
@@ -147,16 +154,16 @@ export class TokenRenewal {
     this.#call = call
     this.#schedule()
     this.#options.source((result) => {
-      const outcome = typeof result === 'string' ? new Token(result) : result
+      const outcome = typeof result === 'string' ? new LoginToken(result) : result
       const newestMs = this.#token?.expiresMs ?? Number.NEGATIVE_INFINITY
-      const isNewer = outcome instanceof Token && outcome.expiresMs > newestMs
+      const isNewer = outcome instanceof LoginToken && outcome.expiresMs > newestMs
       if (this.#call === call || isNewer) this.#concludeCall(outcome)
     })
   }
 
-  #concludeCall(outcome: Token | Error): void {
+  #concludeCall(outcome: LoginToken | Error): void {
     const nowMs = this.#host.monotonicMs()
-    const isReplaced = outcome instanceof Token && this.#isReplacement(outcome)
+    const isReplaced = outcome instanceof LoginToken && this.#isReplacement(outcome)
     if (isReplaced) {
       this.#token = outcome
       this.#receivedMs = nowMs
@@ -169,7 +176,7 @@ export class TokenRenewal {
     this.#pauseMs = Math.min(2 * this.#pauseMs, tokenLimits.pauseMs[1])
     this.#call = undefined
     this.#isRefused = false
-    this.#failure = outcome instanceof Token ? undefined : outcome
+    this.#failure = outcome instanceof LoginToken ? undefined : outcome
     if (this.#failure !== undefined && remainingMs > 0) this.#warn(this.#failure)
     if (isReplaced) for (const follower of [...this.#followers]) follower.offered(outcome)
     const waiting = [...this.#waiting]
@@ -179,7 +186,7 @@ export class TokenRenewal {
   }
 
   /** An expired token never replaces one that is still valid. */
-  #isReplacement(token: Token): boolean {
+  #isReplacement(token: LoginToken): boolean {
     if (this.#token?.equals(token)) return false
     return this.#remainingMs(token) > 0 || this.#remainingMs(this.#token) <= 0
   }

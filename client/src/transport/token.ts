@@ -6,7 +6,7 @@ import { Mismatch, readJson, s } from '@quorate/protocol/private'
 type Claims = Readonly<Record<string, unknown>>
 
 /** A token of quorate or of an issuer. Its text is private, so that inspecting a client cannot show it. */
-export class Token {
+export class LoginToken {
   /** The claim `iat`, in milliseconds. It is `-Infinity` if the token has none. */
   readonly issuedMs: number
   /** The claim `exp`, in milliseconds. It is `Infinity` if the token has none. */
@@ -23,7 +23,7 @@ export class Token {
     this.expiresMs = timeMs(this.#claims?.['exp']) ?? Number.POSITIVE_INFINITY
   }
 
-  equals(other: Token): boolean {
+  equals(other: LoginToken): boolean {
     return this.#text === other.#text
   }
 
