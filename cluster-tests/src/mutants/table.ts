@@ -18,6 +18,7 @@ import { kafkaTransactionMutants } from './kafka-transaction-mutants.ts'
 import { lifeMutants } from './life-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { nodeMutants } from './node-mutants.ts'
+import { quotaMutants } from './quota-mutants.ts'
 import { raftMutants } from './raft-mutants.ts'
 import { storageMutants } from './storage-mutants.ts'
 import { timerMutants } from './timer-mutants.ts'
@@ -32,6 +33,7 @@ export const mutants: readonly Mutant[] = [
   ...heldMutants,
   ...combinedMutants,
   ...accessMutants,
+  ...quotaMutants,
   ...fabricMutants,
   ...timerMutants,
   ...zoneMutants,

@@ -230,6 +230,7 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
       ...['native refusals as too large', 'Kafka refusals as too large', 'limits raised'],
     ]),
   }),
+  // Guarantees 98 and 99.
   'sim-quotas': ({ runs }) => ({
     'quotas renewals': 3 * runs,
     'quotas throttled users': runs,

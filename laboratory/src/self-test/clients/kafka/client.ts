@@ -249,7 +249,9 @@ export class SimulatedKafkaClient {
     if (this.status('SaslAuthenticate', response?.errorCode, excused) !== 'NONE' || !response)
       return connection.close()
     if (response.sessionLifetimeMs <= 0) this.report('is not told when its login expires')
-    connection.renewAtMs = fromMs + response.sessionLifetimeMs / 2
+    // Older clients never renew a login, and connect again when the node has closed the connection.
+    const renews = this.draw('renews', 4) > 0
+    connection.renewAtMs = renews ? fromMs + response.sessionLifetimeMs / 2 : Infinity
   }
 
   /**
