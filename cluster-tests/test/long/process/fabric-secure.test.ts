@@ -12,6 +12,7 @@ import { NatsServer } from '@quorate/laboratory/self-test/processes/nats-server'
 import { freePorts } from '@quorate/node/mesh/free-ports.io'
 import { LocalNode, quorate, quorateScript, waitUntil } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
+import { ClientCertificates } from '../../../src/process/client-certificates.ts'
 import { natsServerCommand } from '../../../src/stock-clients/nats-server.ts'
 import { NatsOperator } from '../../support/nats-operator.ts'
 import { needs } from '../../support/needs.ts'
@@ -290,5 +291,30 @@ test(
     expect(eventsOf(insisting, 'fabric.connect-failed')).toMatchObject([
       { reason: expect.stringContaining("server does not support 'tls'") },
     ])
+  },
+)
+
+test(
+  'a client certificate logs in over the fabric, and carries a large record',
+  options,
+  async () => {
+    const site = await Site.create(['n1'])
+    const certificates = await ClientCertificates.create(site.path('clients'))
+    const natsCredentials = site.operator.credentials(...nodeRights)
+    const flags = site.flags(site.save('node.creds', natsCredentials))
+    const node = await site.start('n1', [...flags, '--client-ca', certificates.caFile])
+    await untilReady(node)
+    const userCredentials = site.operator.credentials(['$Q.>'], ['_INBOX.>'])
+    const userFlags = site.flags(site.save('user.creds', userCredentials))
+    await site.succeed('user add ada --role admin --certificate CN=ada --plan plan.json', userFlags)
+    const { certFile, keyFile } = await certificates.issue({ subject: 'CN=ada' })
+    const ca = readFileSync(site.path('ca.pem'), 'utf8')
+    site.save('ada.json', JSON.stringify({ certFile, keyFile, ca }))
+    const { client } = await site.connect(userCredentials)
+    await client.admin.createTopic(orders)
+    await client.producer().send(orders, 'large'.repeat(100_000))
+    expect(eventsOf(node, 'audit.login')).toContainEqual(
+      expect.objectContaining({ user: 'ada', subject: 'CN=ada' }),
+    )
   },
 )
