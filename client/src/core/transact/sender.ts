@@ -25,12 +25,12 @@ import { transferMs } from '@quorate/protocol/private'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
 import { Alarm } from '../base/alarm.ts'
 import { RetryBackoff } from '../base/backoff.ts'
+import type { OutgoingRecord } from '../base/outgoing-record.ts'
 import { Waiters } from '../base/waiters.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
 import { errorOfReply } from '../cluster/reply.ts'
 import type { TopicRoute } from '../cluster/routing.ts'
 import type { WatchedRequest } from '../cluster/silence-watch.ts'
-import type { TransactionRecord } from './shares.ts'
 import { transactLimits } from './transact-limits.ts'
 
 /** A partition, with the topic name that is needed to read its route. */
@@ -141,7 +141,7 @@ export class TransactSender {
   }
 
   /** Returns the timeout of a transaction with these records, with the time added that the produce rate may need. */
-  timeoutWithQuotaMs(timeoutMs: number, records: readonly TransactionRecord[]): number {
+  timeoutWithQuotaMs(timeoutMs: number, records: readonly OutgoingRecord[]): number {
     const { quotas } = this.#parts.connections
     if (!quotas.limitsSends) return timeoutMs
     const bytes = records.reduce((sum, record) => sum + recordByteLength(record), this.#openBytes)

@@ -15,7 +15,10 @@ import type { Caller } from '../../api/caller.ts'
 import { meteredOperations } from '../../api/metered-operations.ts'
 import type { DoorContext } from './door-context.ts'
 
-type Context = Pick<DoorContext, 'after' | 'limits' | 'monotonicMs' | 'quotas' | 'waitingRoom'>
+type Context = Pick<
+  DoorContext,
+  'after' | 'limits' | 'monotonicMs' | 'quotas' | 'shares' | 'waitingRoom'
+>
 
 export interface PacedSendsEvents {
   /** Serves a message whose turn has come. */
@@ -46,7 +49,7 @@ const ownBytes = 64 * 1024
 const overheadBytes = 256
 /** A smaller message is copied, so that it does not keep a whole buffer of the socket alive. */
 const copiedBytes = 16 * 1024
-/** In one turn, a connection may send the bytes of this much time. */
+/** In one turn, a connection may send at least the bytes of this much time. */
 const turnMs = 10
 
 export function overProduceRate(): QuorateError {
@@ -84,10 +87,6 @@ export class PacedSends {
 
   get size(): number {
     return this.#queue.size
-  }
-
-  get bytes(): number {
-    return this.#bytes
   }
 
   /** True if no further input may be read from the client. */
@@ -201,7 +200,6 @@ export class PacedSends {
 
   readonly #takeTurn = (): void => {
     const rate = this.#context.quotas.limitOf(this.#caller, 'produceRate')
-    // Without a rate, the queue is served in one turn.
     this.#turnBytes = (rate * turnMs) / 1000
     this.#events.attempt(() => {
       this.#serveTurn()
@@ -213,9 +211,12 @@ export class PacedSends {
   }
 
   #serveTurn(): void {
+    const { quotas, shares } = this.#context
     for (const waiting of this.#queue) {
       const { item } = waiting
-      if (this.#events.isBlocked() || (this.#turnBytes <= 0 && waiting.chargedBytes > 0)) return
+      // On a busy node a turn comes late, and must then use what the user has saved up meanwhile.
+      const isOver = this.#turnBytes <= 0 && quotas.delayMs(this.#caller, 'produce') > 0
+      if (this.#events.isBlocked() || (isOver && waiting.chargedBytes > 0)) return
       if (waiting.isDiscarded) {
         this.#refuse(({ isDiscarded }) => isDiscarded)
         continue
@@ -224,6 +225,7 @@ export class PacedSends {
       this.#charge(waiting.chargedBytes)
       if (typeof item === 'function') item()
       else this.#events.serve(item)
+      if (shares.isSpent) return
     }
   }
 
