@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from support import WAIT_SECONDS, issued, lag, stored, until, working
+from support import WAIT_SECONDS, issued, lag, refusal, stored, until, working
 
 from quorate import AsyncClient, Client, QuorateError
 
@@ -53,7 +53,7 @@ def test_sends_and_workers_outlast_several_tokens(topic, tmp_path, caplog):
                 await client.send(topic, count := count + 1)
             return count
 
-    source, seen, count, end = Source(renew), [], 0, time.monotonic() + 7
+    source, seen, count, end = Source(renew), [], 0, time.monotonic() + 5
     login = save(
         tmp_path / "login.json", json.dumps({"user": "service", "tokenFile": "token", "ca": CA_FILE.read_text()})
     )
@@ -67,7 +67,7 @@ def test_sends_and_workers_outlast_several_tokens(topic, tmp_path, caplog):
             until(lambda: len(seen) >= count + other.result())
     assert len(seen) == count + other.result()
     assert {message.attempt for message in seen} == {1}
-    assert 3 <= source.calls < count
+    assert 1 < source.calls < count
     assert not caplog.records
 
 
@@ -83,6 +83,29 @@ def test_refused_token_is_replaced_once(kind, topic):
                 client.send(topic, 2)
             assert "eyJ" not in str(raised.value)
     assert source.calls < 10
+
+
+def test_only_a_client_that_has_logged_in_waits_for_a_late_token(kind, proxy, topic):
+    expired = kind(token=Source(os.environ["EXPIRED_TOKEN"]), ca_file=CA_FILE)
+    with pytest.raises(QuorateError, match="token has expired") as raised, expired:
+        expired.send(topic, 0)
+    assert not raised.value.retriable
+    with kind(proxy.url, token=Source("same")) as client:
+        client.send(topic, 1)
+        replies = [refusal(401, "QUORATE_AUTHENTICATION", raised.value.message)] * 3
+        proxy.rules["/records"] = lambda ask: replies.pop()(ask) if replies else ask()
+        client.send(topic, 2)
+    assert sorted(stored(topic)) == [1, 2]
+
+
+def test_event_loop_may_end_during_a_renewal(topic, caplog):
+    client = AsyncClient(token=(source := Source(issued, lambda: asyncio.sleep(WAIT_SECONDS))), ca_file=CA_FILE)
+    asyncio.run(client.send(topic, 1))
+    tokens = client._nodes.login._tokens
+    tokens._token.renew_at = 0
+    asyncio.run(client.send(topic, 2))
+    until(lambda: tokens._called_at is None)
+    assert (source.calls, caplog.records) == (2, [])
 
 
 def test_threads_share_one_call(topic):

@@ -12,6 +12,7 @@ import threading
 import time
 from base64 import urlsafe_b64decode
 from collections.abc import Awaitable, Callable
+from concurrent.futures import CancelledError
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -125,6 +126,9 @@ class Tokens:
         self._pause = min(2 * self._pause or 0.5, PAUSE_SECONDS_MAX)
         self._failure = outcome if isinstance(outcome, Exception) else None
         self._called_at = None
+        # A program that ends its event loop during a renewal has done nothing wrong.
+        if isinstance(outcome, CancelledError):
+            return
         if self._failure and self._is_valid() and now - self._warned_at >= WARNING_SECONDS:
             self._warned_at = now
             log.warning("%s; the client keeps the token that it has, and tries again", self._explain(self._failure))
@@ -194,10 +198,11 @@ def _awaited(result: object, loop: asyncio.AbstractEventLoop | None) -> object:
     try:
         if loop is None:
             raise invalid("an async function needs AsyncClient")
-        future = asyncio.run_coroutine_threadsafe(waiting, loop)
-    except Exception:
-        waiting.close()
-        if inspect.iscoroutine(result):
-            result.close()
-        raise
-    return future.result(CALL_SECONDS)
+        return asyncio.run_coroutine_threadsafe(waiting, loop).result(CALL_SECONDS)
+    except Exception as error:
+        if loop and not loop.is_closed() and not isinstance(error, CancelledError):
+            raise
+        for each in (waiting, result):  # Python warns of a coroutine that was neither started nor closed.
+            if inspect.iscoroutine(each) and inspect.getcoroutinestate(each) == inspect.CORO_CREATED:
+                each.close()
+        raise CancelledError("its event loop has ended") if loop else error from None
