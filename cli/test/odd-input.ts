@@ -366,6 +366,19 @@ export const oddInput: Readonly<Record<string, readonly Row[]>> = {
   ...ofEach(['user add', 'user grant', 'user revoke'], rights),
   ...ofEach(['user add', 'user rotate'], credential),
   ...ofEach(['user add', 'user quota'], quota),
+  'quorate server start --client-ca': [
+    ['-----BEGIN CERTIFICATE-----', "takes a file's path, not its content"],
+  ],
+  'quorate server start --oidc-issuer': [
+    ['http://login.example.com', 'needs https'],
+    ['https://login.example.com', 'needs --oidc-audience'],
+  ],
+  'quorate server start --oidc-audience': [['quorate', 'needs --oidc-issuer']],
+  'quorate server start --oidc-ca': [['ca.pem', 'needs --oidc-issuer']],
+  'quorate server start --oidc-token-file': [['token', 'needs --oidc-issuer']],
+  'quorate server start --oidc-client-id': [['console', 'needs --oidc-issuer']],
+  'quorate server start --oidc-client-secret-file': [['secret', 'needs --oidc-client-id']],
+  'quorate server start --oidc-scope': [['email', 'needs --oidc-client-id']],
   'quorate acl explain right': [
     ['write', 'not write'],
     ['admin', 'the role admin applies to the whole cluster'],
