@@ -216,7 +216,12 @@ const cases: Record<string, Case> = {
       series('quorate_oidc_issuer_up', 'n2', '1x4 0x5 1x19'),
       series('quorate_user_disk_usage_ratio', 'n1', '0.79x21 0.8x8', { user: 'shop' }),
     ],
-    firing: { '14m': [], '16m': ['QuorateIssuerUnreachable n1'], '21m': [], '24m': ['QuorateUserNearDiskCap'] },
+    firing: {
+      '14m': [],
+      '16m': ['QuorateIssuerUnreachable n1'],
+      '21m': [],
+      '24m': ['QuorateUserNearDiskCap'],
+    },
   },
   'a clock fires if it disagrees with the other nodes or with Prometheus': {
     interval: '1m',

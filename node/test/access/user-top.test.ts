@@ -23,7 +23,9 @@ test('the metrics and the list have a bounded number of users, and keep the one 
   const rig = new RightsRig(1).lock()
   rig.create('orders')
   rig.leaderOf('orders')
-  const logins = Array.from({ length: 70 }, () => rig.connect(rig.addUser(['produce orders']), 'n1'))
+  const logins = Array.from({ length: 70 }, () =>
+    rig.connect(rig.addUser(['produce orders']), 'n1'),
+  )
   for (const each of logins) each.client.produce('orders', 'x')
   const loud = logins.at(-1)!
   loud.client.produce('orders', 'x'.repeat(50_000))
