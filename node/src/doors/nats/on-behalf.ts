@@ -7,17 +7,18 @@ import type { WireRequest } from './wire.ts'
 const name = 'q-on-behalf-of'
 
 export function onBehalfHeader({ door, peer, login }: AuditActor): Header {
-  return [name, new URLSearchParams({ door, peer, ...(login && { user: login.user }) }).toString()]
+  const names = login && { user: login.user, ...(login.subject && { subject: login.subject }) }
+  return [name, new URLSearchParams({ door, peer, ...names }).toString()]
 }
 
 /** Returns the client that a peer has named. The header means nothing in a request from a client. */
 export function onBehalfOf({ caller, headers }: WireRequest): AuditActor | undefined {
   const value = caller.isTrustedPeer ? headers?.get(name) : undefined
   if (value === undefined) return undefined
-  const { door, peer = '', user } = Object.fromEntries(new URLSearchParams(value))
+  const { door, peer = '', user, subject } = Object.fromEntries(new URLSearchParams(value))
   return {
     door: door as AuditActor['door'],
     peer,
-    login: user === undefined ? undefined : { user },
+    login: user === undefined ? undefined : { user, ...(subject && { subject }) },
   }
 }
