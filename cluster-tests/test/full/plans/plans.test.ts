@@ -56,8 +56,8 @@ const samples: Readonly<Record<PlanKind, SampleSize>> = {
   // Seeds 1 to 4 draw the four scenes. Seed 51 restores a point that its standby has passed, seed 52 copies ahead of
   // its cuts, and seed 158 prunes a directory.
   'sim-journal': { plansMin: 8, plansMax: 30, chosenSeeds: [51, 52, 158] },
-  // Seeds 1 to 4 draw the four scenes, and the next seven build on each of seven other kinds.
-  'sim-quotas': { plansMin: 11, plansMax: 40 },
+  // Seeds 1 to 5 draw the five scenes, and the next seven build on each of seven other kinds.
+  'sim-quotas': { plansMin: 12, plansMax: 40 },
 }
 /**
  * How many plans the full tier runs at least, for the kinds whose floors only the long tier checks. Both tiers run the
@@ -234,7 +234,12 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
   'sim-quotas': ({ runs }) => ({
     'quotas renewals': 3 * runs,
     'quotas throttled users': runs,
-    ...atLeastOnce('quotas', ['outages', 'changes of maxConnections', 'changes of maxDiskBytes']),
+    ...atLeastOnce('quotas', [
+      'outages',
+      'AlterClientQuotas NONE',
+      'changes of maxConnections',
+      'changes of maxDiskBytes',
+    ]),
     ...atLeastOnce('kafka', ['throttled responses', 'SaslAuthenticate SASL_AUTHENTICATION_FAILED']),
   }),
   'sim-mixed': () => ({ 'users changes with unconfirmed nodes': 0 }),

@@ -1,11 +1,12 @@
 // Generates the fault plans of the kind `sim-quotas`. Most are plans of other kinds whose clients become users with quotas.
-// The others are scenes: short, fixed plans without faults, in which no send may fail.
+// The others are scenes: short, fixed plans for situations that random ones seldom reach.
 import fc from 'fast-check'
 import type { Plan } from '../../simulator/plan/plan.ts'
 import { tameKafka } from '../../simulator/plan/plan-kafka.ts'
 import { type PlanQuotas, tameQuotas } from '../../simulator/plan/plan-quotas.ts'
 import { calm } from './backup-plans.ts'
 import { overFabric } from './fabric-plans.ts'
+import { at } from './group-plans.ts'
 import { withKafka } from './kafka-plans.ts'
 import { withKafkaTransactions } from './kafka-transaction-plans.ts'
 import type { PlanKind } from './plan-kinds.ts'
@@ -116,6 +117,15 @@ const scenes: readonly Plan[] = [
   ),
   // Limits on connections are lowered and raised, while each user has many.
   scene({ rate: 16_384, changeEveryMs: 300, connections: 1 }, { kafka }),
+  // The nodes restart while producers have backlogs, so that resent batches wait for the rate.
+  scene(
+    { rate: 1_024, briefFaults: 1 },
+    {
+      settings: { ...calm.settings, deliveryTimeoutMs: 5_000 },
+      workload: { ...workload, durationMs: 20_000, producers: 6 },
+      steps: [at(8_000, 'kill', 50, 'all')],
+    },
+  ),
 ]
 
 /** The scenes repeat after this many seeds. Seed 1 gives the first scene, seed 2 the second, and so on. */

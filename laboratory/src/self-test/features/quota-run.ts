@@ -14,6 +14,8 @@ import {
   usesCertificate,
 } from '../../simulator/plan/plan-quotas.ts'
 import { checkSendFailures } from '../checkers/send-failures.ts'
+import { SimulatedKafkaClient } from '../clients/kafka/client.ts'
+import { alterRate } from '../clients/kafka/quota-admin.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
 import type { Workload } from '../workloads/workload.ts'
 import type { Feature, FeatureContext, FeatureCounters, FeatureHooks, RunStep } from './feature.ts'
@@ -28,7 +30,7 @@ const grants: readonly Grant[] = [
 const options = { deadlineMs: 8_000, repeatable: false }
 const askAgainMs = 200
 const pollMs = 100
-/** After the faults, the rates stay at this multiple of the lowest one, so that the backlogs drain under a quota. */
+/** After the faults, the rates stay at this multiple of the lowest one or more, so that the backlogs drain under a quota. */
 const healedRates = 32
 const rateMultiples = [1, 1, 2, 8]
 const connectionLimits = [1, 2, 4]
@@ -49,6 +51,8 @@ class QuotaRun implements FeatureHooks {
   readonly #plan: PlanQuotas
   /** The administrator, which logs in with the cluster secret. */
   readonly #admin: SimulatedClient
+  /** The administrator's Kafka client, if the fault plan has a Kafka door. It logs in as the reader's user. */
+  readonly #kafkaAdmin: SimulatedKafkaClient | undefined
   #isLocked = false
   #isRunning = false
   /** The time from which a fault, an outage, a limit on connections or a disk cap may make a send fail. */
@@ -60,6 +64,13 @@ class QuotaRun implements FeatureHooks {
     this.#workload = workload
     this.#plan = plan
     this.#admin = new SimulatedClient('quotas', cluster)
+    const { kafka } = cluster.plan
+    const stage = kafka && {
+      ...{ cluster, plan: kafka, isCalm: true },
+      recorder: { sending: () => () => {}, fetched: () => {} },
+      count: (what: string) => this.witness.count(what),
+    }
+    this.#kafkaAdmin = stage && new SimulatedKafkaClient('kafka-quotas', stage, workload.reader)
     this.#admin.connect()
     this.#insist(
       [
@@ -99,7 +110,8 @@ class QuotaRun implements FeatureHooks {
   check(): readonly string[] {
     this.witness.checkConnections()
     const { history } = this.#workload
-    return [...this.witness.violations, ...checkSendFailures(history, this.#disturbedFromMs)]
+    const excusedFromMs = this.#plan.briefFaults ? Number.POSITIVE_INFINITY : this.#disturbedFromMs
+    return [...this.witness.violations, ...checkSendFailures(history, excusedFromMs)]
   }
 
   counters(): FeatureCounters {
@@ -127,23 +139,26 @@ class QuotaRun implements FeatureHooks {
   /** Changes one limit after another until the faults end, and then sets the limits under which the cluster must finish. */
   #changeLater(): void {
     const { changeEveryMs, rate } = this.#plan
+    // The checkers' time limits do not grow with the records of transactions, which can be very large.
+    const healedRate = healedRates * Math.max(rate, this.#cluster.plan.held?.valueBytes ?? 0)
     const dueMs = this.#admin.host.monotonicMs() + changeEveryMs
     const poll = (): void => {
       if (!this.#isRunning) {
         const quota = {
-          produceRate: healedRates * rate,
-          consumeRate: healedRates * rate,
+          produceRate: healedRate,
+          consumeRate: healedRate,
           maxConnections: 'unlimited',
           maxDiskBytes: 'unlimited',
         }
         for (const name of users) this.#insist([['user-set', { name, quota }]], () => {})
       } else if (this.#admin.host.monotonicMs() < dueMs) this.#admin.host.setTimer(poll, pollMs)
-      else this.#insist([this.#drawChange()], () => this.#changeLater())
+      else this.#change(() => this.#changeLater())
     }
     poll()
   }
 
-  #drawChange(): Change {
+  /** Changes a random limit. In a plan with Kafka clients, about half of the rates are set through the Kafka door. */
+  #change(done: () => void): void {
     const { rate, connections, diskCaps: hasDiskCaps } = this.#plan
     const rates = rateMultiples.map((multiple) => multiple * rate)
     const menus: [keyof QuotaChange, readonly number[]][] = [
@@ -153,12 +168,17 @@ class QuotaRun implements FeatureHooks {
     if (connections === 1) menus.push(['maxConnections', connectionLimits])
     if (hasDiskCaps === 1) menus.push(['maxDiskBytes', diskCaps])
     const [limit, numbers] = this.#pick('limit', menus)
-    const value = this.#pick('value', [...numbers, 'unlimited', 'default'])
+    const value = this.#pick('value', [...numbers, 'unlimited', 'default'] as const)
     const name = this.#pick('user', [...users, undefined])
     if (numbers !== rates && typeof value === 'number') this.#disturb()
     this.witness.count(`changes of ${limit}`)
     const quota = { [limit]: value }
-    return name === undefined ? ['default-quota', { quota }] : ['user-set', { name, quota }]
+    const kafka = this.#kafkaAdmin
+    const isRate = limit === 'produceRate' || limit === 'consumeRate'
+    if (kafka && isRate && value !== 'unlimited' && this.#draw('door', 3) > 0)
+      kafka.run(alterRate(kafka, name, limit, value === 'default' ? undefined : value), done)
+    else if (name === undefined) this.#insist([['default-quota', { quota }]], done)
+    else this.#insist([['user-set', { name, quota }]], done)
   }
 
   /** Begins an outage after a random pause. Before every other one, the issuer changes its key, which the nodes then lack. */

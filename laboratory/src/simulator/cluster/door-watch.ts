@@ -16,7 +16,7 @@ import type { QuotaLedger, WatchedLogin } from '../checkers/quota-ledger.ts'
 import { expiryOf, subjectOf } from '../devices/simulated-issuer.ts'
 import { valueBytesIn } from '../history/values.ts'
 
-export interface WatchContext {
+export interface DoorWatchContext {
   readonly ledger: QuotaLedger
   /** Reads the node's wall clock. */
   wallMs(): number
@@ -32,7 +32,7 @@ interface WireReader {
 export class DoorWatch {
   /** The link that the node must use instead of the original one. */
   readonly link: NetworkLink
-  readonly #context: WatchContext
+  readonly #context: DoorWatchContext
   readonly #wire: WireReader
   readonly #prepays: boolean
   /** The unanswered requests, by their reply subject or correlation id. */
@@ -43,7 +43,7 @@ export class DoorWatch {
   /** In `ignored`, the bytes are those of a TLS handshake, or of another node. */
   #state: 'silent' | 'ignored' | 'read' = 'silent'
 
-  constructor(context: WatchContext, door: 'nats' | 'kafka', link: NetworkLink) {
+  constructor(context: DoorWatchContext, door: 'nats' | 'kafka', link: NetworkLink) {
     this.#context = context
     this.#prepays = door === 'nats'
     this.#wire = door === 'nats' ? this.#natsReader() : this.#kafkaReader()
@@ -181,7 +181,9 @@ const lengthBytes = 4
 function framed(read: (frame: Buffer) => void): (bytes: Uint8Array) => void {
   let rest = Buffer.alloc(0)
   return (bytes) => {
-    rest = Buffer.concat([rest, bytes])
+    rest = Buffer.from(
+      joinChunks({ pieces: [rest, bytes], byteLength: rest.length + bytes.length }),
+    )
     while (rest.length >= lengthBytes && rest.length >= lengthBytes + rest.readInt32BE(0)) {
       const end = lengthBytes + rest.readInt32BE(0)
       read(rest.subarray(lengthBytes, end))

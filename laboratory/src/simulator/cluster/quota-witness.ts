@@ -9,7 +9,7 @@ import { QuotaLedger, type UserLimits } from '../checkers/quota-ledger.ts'
 import { SimulatedIssuer } from '../devices/simulated-issuer.ts'
 import { verifyingCertificate } from '../devices/simulated-tls.ts'
 import type { ClusterWitness, SimulatedCluster } from './cluster.ts'
-import { DoorWatch, type WatchContext } from './door-watch.ts'
+import { DoorWatch, type DoorWatchContext } from './door-watch.ts'
 
 export class QuotaWitness implements ClusterWitness {
   readonly issuer: SimulatedIssuer
@@ -53,7 +53,7 @@ export class QuotaWitness implements ClusterWitness {
   environment(node: string, { host, network, fabric }: NodeEnvironment): Partial<NodeEnvironment> {
     const ledger = new QuotaLedger(node, host, (violation) => this.violations.push(violation))
     this.#ledgers.set(node, ledger)
-    const context: WatchContext = {
+    const context: DoorWatchContext = {
       ledger,
       wallMs: () => host.wallMs(),
       count: (what) => this.count(what),
@@ -87,7 +87,11 @@ export class QuotaWitness implements ClusterWitness {
   }
 }
 
-function watchedNetwork(network: Network, context: WatchContext, kafkaAddress: string): Network {
+function watchedNetwork(
+  network: Network,
+  context: DoorWatchContext,
+  kafkaAddress: string,
+): Network {
   return {
     connect: (...args) => network.connect(...args),
     listen: (address, accept, done) =>

@@ -17,6 +17,8 @@ export const quotaFields = {
   connections: s.between(0, 1),
   /** With 1, the administrator also caps disk space. */
   diskCaps: s.between(0, 1),
+  /** With 1, no send may fail even after a fault. All faults must then be far shorter than the delivery timeout. Defaults to 0. */
+  briefFaults: s.optional(s.between(0, 1)),
 }
 
 export interface PlanQuotas extends Shape<typeof quotaFields> {}

@@ -260,7 +260,7 @@ export class SimulatedKafkaClient {
    */
   *leaders(): Task<ReadonlyMap<string, readonly number[]>> {
     if (this.host.monotonicMs() < this.#refreshAtMs) return this.#leaders
-    const connection = yield* this.connect(this.#anyNode())
+    const connection = yield* this.connect(this.anyNode())
     const response = yield* this.request(connection, 'Metadata', {
       topics: [{ name: this.#topic }],
     })
@@ -294,7 +294,7 @@ export class SimulatedKafkaClient {
   }
 
   *#findCoordinator(key: string): Task<string | undefined> {
-    const connection = yield* this.connect(this.#anyNode(), 'group')
+    const connection = yield* this.connect(this.anyNode(), 'group')
     const body = { key, coordinatorKeys: [key] }
     const response = yield* this.request(connection, 'FindCoordinator', body)
     const found = response?.coordinators[0] ?? response
@@ -302,7 +302,7 @@ export class SimulatedKafkaClient {
     return found && status === 'NONE' ? `${found.host}:${found.port}` : undefined
   }
 
-  #anyNode(): string {
+  anyNode(): string {
     const { nodes } = this.stage.cluster
     return nodes[this.draw('node', nodes.length)]!.kafkaAddress
   }
