@@ -2,17 +2,18 @@
 import { randomBytes, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import net from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import tls from 'node:tls'
 import { CertificateFiles } from '@quorate/node/config/certificate.io'
 import { HandshakePace } from '@quorate/node/mesh/handshake-pace'
-import type { Listener, TlsSession } from '@quorate/node/mesh/network'
+import type { Listener, NetworkLink, TlsSession } from '@quorate/node/mesh/network'
 import { networkOfNode } from '@quorate/node/mesh/network.io'
 import { required } from '@quorate/node/observe/invariants'
 import { recordingLog } from '@quorate/node/observe/log'
 import { parseAddress } from '@quorate/node/text/address'
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import {
   type CertificateRequest,
   ClientCertificates,
@@ -43,10 +44,12 @@ async function listen(ca: string | undefined) {
   const files = await CertificateFiles.open({ data, clientCa }, [], log)
   const listening = Promise.withResolvers<Listener>()
   const [failure, ending] = [Promise.withResolvers<Error>(), Promise.withResolvers<unknown>()]
+  const linked = Promise.withResolvers<NetworkLink>()
   const chunks: Uint8Array[] = []
   networkOfNode().listen(
     '127.0.0.1:0',
     (link) => {
+      linked.resolve(link)
       let session: TlsSession | undefined
       const data = (received: Uint8Array): void => {
         const certificate = required(files.current, 'the node has a certificate')
@@ -91,6 +94,7 @@ async function listen(ca: string | undefined) {
     seen,
     address,
     received: chunks,
+    linked: linked.promise,
     closed: failure.promise,
     ended: ending.promise,
   }
@@ -108,6 +112,15 @@ test('a valid certificate gives its URIs, DNS names and subject, also through an
 test('a client without a certificate completes the handshake, and none is asked for without --client-ca', async () => {
   expect(await (await listen(trusted.ca)).seen()).toBeUndefined()
   expect(await (await listen(undefined)).seen(await trusted.issue())).toBeUndefined()
+})
+
+test("a client is asked for its certificate whatever the node's host is called, and another node is not", async () => {
+  const { seen } = await listen(trusted.ca)
+  const client = { ...(await trusted.issue()), checkServerIdentity: () => undefined }
+  for (const servername of ['quorate-node', 'quorate-node-1.test'])
+    expect((await seen({ ...client, servername }))?.subjects).toEqual(['CN=client'])
+  expect(await seen({ ...client, ALPNProtocols: ['h2'] })).toBeDefined()
+  expect(await seen({ ...client, ALPNProtocols: ['quorate/node'] })).toBeUndefined()
 })
 
 test.for<[NonNullable<CertificateRequest['flaw']>, string]>([
@@ -176,6 +189,22 @@ test('everything that a client sends arrives in order, also after a pause and wh
     .resume()
   expect(await ended).toBeUndefined()
   expect(Buffer.concat(received).equals(sent)).toBe(true)
+})
+
+test('a client that does not read builds up a backlog, and its reset closes the link', async () => {
+  const { address, linked, ended } = await listen(trusted.ca)
+  const socket = net.connect(address)
+  const secure = tls.connect({ socket, ...address, ca: other.ca, ...(await trusted.issue()) })
+  secure.on('error', () => {}).write('?')
+  await once(secure, 'readable')
+  const link = await linked
+  const piece = new Uint8Array(1024 * 1024)
+  for (let count = 0; count < 32; count++) link.write(piece)
+  await vi.waitUntil(() => link.backlogBytes < 32 * piece.length, { interval: 5, timeout: 10_000 })
+  expect(link.backlogBytes).toBeGreaterThan(8 * piece.length)
+  socket.resetAndDestroy()
+  expect(await ended).toBeInstanceOf(Error)
+  expect(link.backlogBytes).toBeLessThanOrEqual(piece.length)
 })
 
 test('costly handshakes get half of the time, and another address is served next', () => {

@@ -44,9 +44,10 @@ const acceptBacklog = 4096
 const readBuffer = new Uint8Array(256 * 1024)
 /**
  * A node names this protocol in its TLS hello. It is then not asked for a client certificate, which spares its link the
- * cost of handshake-gate.io.ts. The name grants nothing, so a stranger may use it too.
+ * cost of handshake-gate.io.ts. The name grants nothing, so a stranger may use it too. It is searched for in the whole
+ * hello, which also has the node's host name, so it must contain a character that no host name has.
  */
-const nodeProtocol = 'quorate-node'
+const nodeProtocol = 'quorate/node'
 const noBytes = Buffer.alloc(0)
 const noListener: Listener = { address: '', close: () => {} }
 
