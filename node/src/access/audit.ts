@@ -98,7 +98,7 @@ export class Audit {
   continuedChange(caller: Caller, verb: string, resource: string, outcome: string): void {
     const loggedMs = this.#continuedMs.get(caller) ?? new Map<string, number>()
     this.#continuedMs.set(caller, loggedMs)
-    const key = JSON.stringify([caller.login?.user, resource, outcome])
+    const key = JSON.stringify([fieldsOf(caller), resource, outcome])
     const nowMs = this.#host.monotonicMs()
     if (nowMs - (loggedMs.get(key) ?? Number.NEGATIVE_INFINITY) < periodMs) return
     loggedMs.set(key, nowMs)
@@ -117,9 +117,9 @@ export class Audit {
     outcome: string,
   ): void {
     this.#beginPeriod()
-    const key = JSON.stringify([actor.peer, actor.login?.user, verb, resource, outcome])
-    const known = this.#merged.get(key)
     const fields = { ...fieldsOf(actor), verb, resource, outcome }
+    const key = JSON.stringify([actor.peer, fields])
+    const known = this.#merged.get(key)
     const merged = known ?? { fields, byName: new Map<string, ValueChange>(), count: 0 }
     merged.count += 1
     for (const change of changes) {

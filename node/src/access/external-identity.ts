@@ -103,7 +103,8 @@ function firstByName(index: LoginIndex, keys: Iterable<string>, name?: string): 
 function* claimKeys(claims: object, prefix: string, depth: number): Generator<string> {
   for (const [name, value] of Object.entries(claims)) {
     for (const item of Array.isArray(value) ? value : [value]) {
-      if (typeof item === 'string' || typeof item === 'number' || typeof item === 'boolean')
+      // JSON rounds larger numbers, so that the ids of two people could look the same.
+      if (typeof item === 'string' || typeof item === 'boolean' || Number.isSafeInteger(item))
         yield claimKey(prefix + name, String(item))
       else if (item === value && typeof item === 'object' && item !== null && depth > 1)
         yield* claimKeys(item, `${prefix}${name}.`, depth - 1)

@@ -66,6 +66,9 @@ export interface LoginsOptions extends Pick<PasswordDependencies, 'nonce' | 'has
   readonly secrets?: ClusterSecrets
 }
 
+/** The length of the longest password that a person can choose. Every token of a real issuer is longer. */
+const passwordLengthMax = 128
+
 export class Logins {
   readonly handshakes: Handshakes
   readonly #guard: Guard
@@ -118,7 +121,7 @@ export class Logins {
     else if ('token' in credentials && isWebToken(credentials.token))
       return this.#checkToken(credentials.token, undefined, origin, done)
     else if (!('user' in credentials)) done(this.#conclude(this.#byKey(table, credentials), origin))
-    else if (isWebToken(credentials.password) && this.#logsInByClaim(table, credentials.user))
+    else if (this.acceptsIssuedTokens && isWebToken(credentials.password))
       return this.#checkToken(credentials.password, credentials.user, origin, done)
     else {
       const login = byRandomSecret(table.users.get(credentials.user), credentials.password)
@@ -127,12 +130,6 @@ export class Logins {
       done(this.#conclude(login, origin))
     }
     return () => {}
-  }
-
-  #logsInByClaim(table: AccessTable, name: string): boolean {
-    return (
-      table.users.get(name)?.credentials.some(({ verifier }) => verifier.kind === 'oidc') === true
-    )
   }
 
   #byCertificate(table: AccessTable, origin: Origin): LoginResult {
@@ -147,7 +144,10 @@ export class Logins {
     )
   }
 
-  /** Checks a token of the issuer. If the client has given a `name`, the token must match that user. */
+  /**
+   * Checks a token of the issuer. If the client has given a `name`, the token must match that user, and a short text that is
+   * no valid token is tried as a password. All names take the same steps, so that a refusal reveals no user.
+   */
   #checkToken(
     token: string,
     name: string | undefined,
@@ -155,13 +155,19 @@ export class Logins {
     done: (result: LoginResult) => void,
   ): () => void {
     let isPending = true
+    let cancelPassword: (() => void) | undefined
     const conclude = (result: TokenResult): void => {
-      if (isPending) done(this.concludeToken(result, name, origin))
+      if (!isPending) return
+      const isRefused = result !== 'unchecked' && 'refused' in result
+      if (isRefused && name !== undefined && token.length <= passwordLengthMax)
+        cancelPassword = this.#checkPassword(name, token, origin, done)
+      else done(this.concludeToken(result, name, origin))
     }
     if (this.#tokenVerifier === undefined) conclude({ refused: 'the node has no --oidc-issuer' })
     else this.#tokenVerifier.verify(token, sourceOf(origin.peer), conclude)
     return () => {
       isPending = false
+      cancelPassword?.()
     }
   }
 
