@@ -1,7 +1,7 @@
 // Tests a node's requests against small HTTPS servers: an issuer that misbehaves, and one that answers as the API server of
 // Kubernetes does.
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
@@ -155,6 +155,54 @@ describe('a node with an issuer', () => {
     expect(await login(other.url)).toBe('unchecked')
     writeFileSync(join(data, 'issuer-keys'), '{}')
     expect(await login(url)).toBe('unchecked')
+  })
+
+  test('uses keys that it cannot store, logs that once, and stores them when it can', async () => {
+    const { url } = await serve()
+    const data = join(folder, 'missing')
+    const { verify, log, refresh } = await open({ data, oidcIssuer: url })
+    const fetchAgain = async () => {
+      // A token with an unknown key is refused only after a further fetch.
+      let isJudged = false
+      void verify({ sub: 'shop' }, new SigningKey()).then(() => (isJudged = true))
+      const poll = () => {
+        refresh()
+        return isJudged
+      }
+      await vi.waitUntil(poll, { interval: 5, timeout: 10_000 })
+    }
+    await fetchAgain()
+    expect(await verify({ sub: 'shop' })).toMatchObject({ subject: 'shop' })
+    expect(log.records.map(({ event }) => event)).toEqual([
+      'oidc.keys-unsaved',
+      'oidc.keys-fetched',
+    ])
+    mkdirSync(data)
+    await fetchAgain()
+    expect(readFileSync(join(data, 'issuer-keys'), 'utf8')).toContain(key.id)
+  })
+
+  const refusal = (code: string) => ({ refused: `the issuer has answered with ${code}` })
+  test.for<[number, object, unknown]>([
+    [400, { error: 'invalid_grant', error_description: 'the-grant' }, refusal('invalid_grant')],
+    [400, { error: 'the-grant is wrong' }, refusal('an error')],
+    [401, { error: 'invalid_client' }, { refused: expect.stringContaining('--oidc-client-id') }],
+    [200, { access_token: 'the-grant' }, { refused: 'the issuer has sent no ID token' }],
+    [200, { id_token: 'the-grant' }, { refused: 'the token is malformed' }],
+    [307, {}, 'unavailable'],
+    [503, { error: 'the-grant' }, 'unavailable'],
+  ])('reports a grant that the issuer answers with %i %j', async ([status, body, result]) => {
+    const { url, pages } = await serve()
+    pages[discoveryPath] = { ...pages[discoveryPath], token_endpoint: `${url}/token` }
+    pages['/token'] = (response: ServerResponse) =>
+      response.writeHead(status, { location: '/keys' }).end(JSON.stringify(body))
+    const { signIn, log } = await open({ oidcIssuer: url, oidcClientId: 'console' })
+    await vi.waitUntil(() => log.records.length > 0, { interval: 5, timeout: 10_000 })
+    const grant = { refreshToken: 'the-grant' }
+    expect(await new Promise((done) => signIn?.redeem(grant, 'client', done))).toEqual(result)
+    const isLogged = log.records.some(({ event }) => event === 'oidc.sign-in-unavailable')
+    expect(isLogged).toBe(result === 'unavailable')
+    expect(JSON.stringify(log.records)).not.toContain('the-grant')
   })
 
   test.for(['client_secret_basic', 'client_secret_post'])(

@@ -45,6 +45,7 @@ async function open() {
     return { subject, expiresMs: Date.now() + 5 * minuteMs, claims }
   }
   const signIn = {
+    issuer: 'https://issuer.test',
     clientId: 'console',
     authorization: () => ({ endpoint: 'https://issuer.test/auth?tenant=a', scopes: ['openid'] }),
     redeem(grant: SignInGrant, _source: string, done: (result: GrantResult) => void) {
@@ -74,7 +75,7 @@ async function open() {
   const finish = (response: object) => ask('POST /api/sign-in-finish', response)
   const signedIn = async () => finish((await begin()).response)
   const renew = () => ask('POST /api/sign-in-renew')
-  return { door, script, grants, idToken, jar, ask, begin, finish, signedIn, renew }
+  return { door, signIn, script, grants, idToken, jar, ask, begin, finish, signedIn, renew }
 }
 
 describe('a token of the issuer', () => {
@@ -214,6 +215,17 @@ describe('a sign-in', () => {
       expect((await renew()).status).toBe(401)
       expect((await ask('GET /api/session')).json).toEqual({ locked: true, signIn: true })
     }
+  })
+
+  test("sends no code or refresh token to another issuer, after the node's has changed", async () => {
+    stopClock()
+    const { signIn, begin, finish, signedIn, renew, grants } = await open()
+    await signedIn()
+    const { response } = await begin()
+    signIn.issuer = 'https://other.test'
+    pass(5 * minuteMs)
+    expect([(await finish(response)).status, (await renew()).json.user]).toEqual([401, undefined])
+    expect(grants).toHaveLength(1)
   })
 
   test('is not renewed after a logout or another login, or with a refresh token that fits no cookie', async () => {

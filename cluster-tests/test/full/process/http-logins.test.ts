@@ -238,6 +238,18 @@ describe('signing in to the console', needs('chromium'), () => {
     await button(page, 'Sign in').waitFor()
   })
 
+  test('is not needed with a client certificate, from which there is no logout', async () => {
+    const origin = `https://${site.cluster.nodes[0]!.http}`
+    const { cert, key } = await certificateOf('reader')
+    const clientCertificates = [{ origin, cert: Buffer.from(cert), key: Buffer.from(key) }]
+    const page = await browser.newPage({ clientCertificates, ignoreHTTPSErrors: true })
+    onTestFinished(() => page.close())
+    await page.goto(`${origin}/${view}`)
+    await shows(page, 'Logged in as reader-certificate (monitor) by a client certificate')
+    await untilLoaded(page)
+    expect([await button(page, 'Log out').count(), await page.context().cookies()]).toEqual([0, []])
+  })
+
   test('outlasts its ID token without leaving the page, and a live tail goes on', async () => {
     const page = await signedIn('brief')
     await page.evaluate('window.isSamePage = true')

@@ -27,6 +27,7 @@ export interface SignInOptions extends Omit<GrantsOptions, 'exchange'> {
 const usualScopes = ['profile', 'email', 'groups', 'offline_access']
 
 export class IssuerSignIn implements SignIn {
+  readonly issuer: string
   readonly clientId: string
   readonly redeem: SignIn['redeem']
   readonly #options: SignInOptions
@@ -35,6 +36,7 @@ export class IssuerSignIn implements SignIn {
 
   constructor(options: SignInOptions) {
     this.#options = options
+    this.issuer = options.issuer.replace(/\/$/, '')
     this.clientId = options.clientId
     const grants = new GrantQueue({
       ...options,

@@ -17,6 +17,8 @@ export type GrantResult =
 
 /** What the console's sign-in needs from the issuer. */
 export interface SignIn {
+  /** The issuer's URL, without a final slash. */
+  readonly issuer: string
   readonly clientId: string
   /** Returns where to send the browser, or undefined while the node has no usable discovery document. */
   authorization(): { readonly endpoint: string; readonly scopes: readonly string[] } | undefined

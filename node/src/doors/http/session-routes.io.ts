@@ -35,6 +35,7 @@ import {
   newAttempt,
   openRenewal,
   type SignInRenewal,
+  type SignInSigner,
   sealRandomBytes,
   sealRenewal,
 } from './sign-in-state.ts'
@@ -94,8 +95,7 @@ export class SessionRoutes {
     // All tabs of a browser share one value, so that they can sign in at the same time.
     const known = this.#cookie(request, 'browser')
     const browser = known !== undefined && /^[\da-f]{32}$/.test(known) ? known : randomHex()
-    const node = this.#options.node()
-    const attempt = newAttempt(node, { browser, redirectUri }, randomHex(), Date.now())
+    const attempt = newAttempt(this.#signer(), { browser, redirectUri }, randomHex(), Date.now())
     const url = new URL(authorization.endpoint)
     const parameters = {
       response_type: 'code',
@@ -119,7 +119,7 @@ export class SessionRoutes {
     const { redirectUri, state, code } = given
     const signIn = this.#signIn(request)
     const binding = { browser: this.#cookie(request, 'browser') ?? '', redirectUri }
-    const attempt = attemptWithState(this.#options.node(), binding, state, Date.now())
+    const attempt = attemptWithState(this.#signer(), binding, state, Date.now())
     // The issuer's error is shown only after this check, so that a link cannot put its own text on the page.
     if (attempt === undefined)
       throw refusal(
@@ -183,7 +183,7 @@ export class SessionRoutes {
     const expiresMs = Math.min(idToken.expiresMs, endMs)
     const leadMs = expiresMs === endMs ? 0 : Math.min(renewalLeadMs, (expiresMs - nowMs) / 2)
     const seal = (each: SignInRenewal): string =>
-      sealRenewal(node, each, randomBytes(sealRandomBytes))
+      sealRenewal(this.#signer(), each, randomBytes(sealRandomBytes))
     const refreshed = { subject, refreshToken, dueMs: expiresMs - leadMs, endMs }
     const canRefresh = refreshToken !== undefined && seal(refreshed).length <= cookieLengthMax
     const renewal = canRefresh ? refreshed : { subject, dueMs: expiresMs, endMs }
@@ -212,6 +212,11 @@ export class SessionRoutes {
     return signIn
   }
 
+  #signer(): SignInSigner {
+    const { clusterId, secrets } = this.#options.node()
+    return { clusterId, secrets, issuer: this.#options.signIn?.issuer ?? '' }
+  }
+
   /** The issuer compares the URI with those of its client. This check also holds if they have wildcards. */
   #checkRedirectUri({ incoming, request }: Exchange, redirectUri: string): void {
     const url = URL.parse(redirectUri)
@@ -237,7 +242,7 @@ export class SessionRoutes {
 
   #renewalIn(request: HttpRequest): SignInRenewal | undefined {
     const value = this.#cookie(request, 'renewal')
-    return value === undefined ? undefined : openRenewal(this.#options.node(), value, Date.now())
+    return value === undefined ? undefined : openRenewal(this.#signer(), value, Date.now())
   }
 
   #loggedOut(request: HttpRequest): string[] {

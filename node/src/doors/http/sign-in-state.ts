@@ -21,6 +21,11 @@ export const finishSignInBody = s.closed(
   ),
 )
 
+/** The keys depend on the issuer, so that a change of `--oidc-issuer` sends no code or refresh token to the new one. */
+export interface SignInSigner extends CookieSigner {
+  readonly issuer: string
+}
+
 /** How long a person may take to sign in at the issuer. */
 export const attemptLifetimeMs = 15 * 60_000
 
@@ -39,7 +44,7 @@ export interface AttemptBinding {
 }
 
 export function newAttempt(
-  signer: CookieSigner,
+  signer: SignInSigner,
   binding: AttemptBinding,
   random: string,
   nowMs: number,
@@ -50,7 +55,7 @@ export function newAttempt(
 
 /** Returns the attempt with this `state`, or undefined if it has expired or belongs to another browser or URL. */
 export function attemptWithState(
-  signer: CookieSigner,
+  signer: SignInSigner,
   binding: AttemptBinding,
   state: string,
   nowMs: number,
@@ -91,7 +96,7 @@ const authTagLength = 16
 
 /** Encrypts a renewal, so that only the nodes can read its refresh token. `random` has `sealRandomBytes` bytes. */
 export function sealRenewal(
-  signer: CookieSigner,
+  signer: SignInSigner,
   renewal: SignInRenewal,
   random: Uint8Array,
 ): string {
@@ -106,7 +111,7 @@ export function sealRenewal(
 
 /** Returns undefined if the value was not sealed by this cluster, or the sign-in has ended. */
 export function openRenewal(
-  signer: CookieSigner,
+  signer: SignInSigner,
   value: string,
   nowMs: number,
 ): SignInRenewal | undefined {
@@ -127,6 +132,6 @@ export function openRenewal(
   return undefined
 }
 
-function keyOf({ clusterId }: CookieSigner, secret: string, purpose: string): string {
-  return signClaims(secret, [`quorate sign-in ${purpose} key`, clusterId])
+function keyOf({ clusterId, issuer }: SignInSigner, secret: string, purpose: string): string {
+  return signClaims(secret, [`quorate sign-in ${purpose} key`, clusterId, issuer])
 }
