@@ -52,7 +52,11 @@ function hasCertificate({ credentials }: User, id: string): boolean {
 function alteredUser(old: User, step: UserAlteration, firstId: number): User | string {
   const { name, role } = old
   const credentials = alteredCredentials(old.credentials, step, firstId)
-  if (rotationOf(credentials).length > 2)
+  // Two verifiers for one mechanism would count as one credential, so the older password could never be dropped.
+  const hashes = credentials.flatMap(({ verifier }) =>
+    verifier.kind === 'scram' ? verifier.hash : [],
+  )
+  if (rotationOf(credentials).length > 2 || new Set(hashes).size < hashes.length)
     return `user ${name} already has two credentials; finish or cancel its rotation first, with quorate user rotate`
   const grants = alteredGrants(old.grants, step)
   const quota = changedQuota(old.quota, step.quota)

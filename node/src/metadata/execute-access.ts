@@ -114,8 +114,9 @@ function changedGrants(
   }
   for (const each of revoke) grants.delete(grantText(each))
   for (const each of grant) {
-    const held = grants.get(grantText(each)) ?? []
-    if (held.every(({ principal }) => principal)) grants.set(grantText(each), [...held, each])
+    // A repeated grant replaces the stored one, whose fields may be in another order. Released nodes store those bytes.
+    const ofPrincipals = grants.get(grantText(each))?.filter(({ principal }) => principal) ?? []
+    grants.set(grantText(each), [...ofPrincipals, each])
   }
   const changed = [...grants.values()].flat()
   return grantCountProblem(name, changed) ?? changed

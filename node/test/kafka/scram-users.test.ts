@@ -118,6 +118,15 @@ test('both mechanisms are one credential in a rotation, which cannot add a secon
   )
 })
 
+test('deleting one mechanism cannot hide the older password of a rotation', () => {
+  const name = 'leaked'
+  rig.owner.call('user-set', { name, create: true, credential: ownPassword })
+  rig.owner.call('user-set', { name, credential: passwordVerifier('new', 'ab'.repeat(16), false) })
+  expect(admin.deletePassword(name, 512)[0]!.errorMessage).toContain('finish or cancel')
+  rig.owner.call('user-set', { name, finishRotation: true })
+  expect(connect().logIn(name, 'own')).not.toBe(0)
+})
+
 const valid = upsertion('invalid', 256, 'secret')
 
 test.for<[string, string, object]>([

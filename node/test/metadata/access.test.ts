@@ -88,6 +88,16 @@ describe('a user', () => {
     expect(users.set('ada', { revoke: [produce('z')] })).toMatch(/--produce t7 and 90 more$/)
   })
 
+  test('stores a repeated grant with the fields in their new order, as released nodes do', () => {
+    const users = new Users()
+    users.add('ada', { grant: [produce('a'), produce('b')] })
+    const reordered: Grant = { on: 'a', right: 'produce' }
+    users.set('ada', { grant: [reordered] })
+    expect(JSON.stringify(users.access.users.get('ada')?.grants)).toBe(
+      JSON.stringify([reordered, produce('b')]),
+    )
+  })
+
   test('has two credentials during a rotation, and two passwords share their salt', () => {
     const users = new Users()
     const ids = () => users.access.users.get('ada')!.credentials.map(({ id }) => id)
