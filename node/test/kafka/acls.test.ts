@@ -198,6 +198,7 @@ test.for<[string, AclBinding]>([
   ['User:*', acl('*', 'READ topic orders')],
   ['User:ANONYMOUS', acl('ANONYMOUS', 'READ topic orders')],
   ['"john doe" is neither', acl('john doe', 'READ topic orders')],
+  ['"NAME=shop" is neither', acl('NAME=shop', 'READ topic orders')],
   ['principal "Group:staff"', { ...read, principal: 'Group:staff' }],
   ['resource type delegation-token', acl('eve', 'DESCRIBE token t')],
   ['operation ALTER on a cluster', acl('eve', 'ALTER cluster')],
@@ -359,15 +360,48 @@ test('a subject stands for the user with that certificate, who is created if the
   expect(userNames()).toContain(name)
 })
 
+test('every spelling of a subject stands for one user, and an ACL reads back with its own', () => {
+  const name = 'webshop'
+  const credential = { kind: 'certificate', id: 'EMAILADDRESS=m@a.io, cn=web' }
+  rig.owner.call('user-set', { name, create: true, credential })
+  expect(describeUser(name).certificates).toEqual(['emailAddress=m@a.io,CN=web'])
+  const before = userNames()
+  const inKafka = '1.2.840.113549.1.9.1=#16066d40612e696f,CN=web'
+  allow(inKafka, 'READ topic orders')
+  admin.setQuotas(inKafka, { producer_byte_rate: 2048 })
+  expect(userNames()).toEqual(before)
+  expect(describeUser(name)).toMatchObject({ grants: [{ right: 'consume', on: 'orders' }] })
+  expect(aclsFor(inKafka)).toEqual([acl(inKafka, 'READ topic orders')])
+  const components = [{ entityType: 'user', matchType: 0, match: inKafka }]
+  expect(admin.request('DescribeClientQuotas', { components, strict: true }).entries).toMatchObject(
+    [{ entity: [{ entityName: inKafka }], values: [{ value: 2048 }] }],
+  )
+  expect(admin.deleteAcls({ principal: `User:${inKafka}` })).toHaveLength(1)
+
+  const unmatchable = { kind: 'certificate', id: 'shop service' }
+  expect(rig.owner.ask('user-set', { name, credential: unmatchable }).text).toContain('not a name')
+})
+
+test('a cluster without users takes no ACLs, so that MirrorMaker leaves it open', () => {
+  const openRig = new RightsRig(1, { kafka: true })
+  const mirror = new AccessClient(openRig.cluster)
+  expect(mirror.createAcls(read)).toEqual([
+    { errorCode: 54, errorMessage: expect.stringContaining('quorate user add') },
+  ])
+  expect([mirror.acls(), openRig.owner.call('user-list').users]).toEqual([[], []])
+  openRig.addUser(['admin'])
+  expect(errorIn(mirror.createAcls(read))).toBe('NONE')
+})
+
 test('below feature level 8, every change is refused by name, and queries work', () => {
   const oldRig = new RightsRig(1, { kafka: true, level: 7, levelMax: 7 })
   const old = new AccessClient(oldRig.cluster)
+  const name = oldRig.addUser([])
   const refusal = [{ errorCode: 35, errorMessage: expect.stringContaining('level 8') }]
   expect(old.createAcls(read)).toMatchObject(refusal)
   expect(old.setPasswords(upsertion('eve', 256, 'secret'))).toMatchObject(refusal)
   expect(old.setQuotas(null, { producer_byte_rate: 2048 })).toMatchObject(refusal)
   expect(old.acls()).toEqual([])
-  const name = oldRig.addUser([])
   for (const change of [
     { grant: [{ right: 'acl', on: 'DESCRIBE topic orders' }] },
     { quota: { produceRate: 2048 } },

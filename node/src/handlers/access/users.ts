@@ -12,6 +12,7 @@ import { limits } from '../../limits/limits.ts'
 import type { AccessCommand } from '../../metadata/commands.ts'
 import { invariant } from '../../observe/invariants.ts'
 import { deadlineIn, Signal, sleep, spawn, type Task, within } from '../../scheduling/task.ts'
+import { normalizeCertificateId } from '../../text/certificate-names.ts'
 import { counted } from '../../text/units.ts'
 import { type AccessReport, handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { catchUp, commitChange, synchronize } from '../common/metadata.ts'
@@ -52,8 +53,10 @@ export const usersModule = handlerModule(
 )
 
 function* setUser(context: Context, request: ApiRequest<'user-set'>): ReplyTask<'user-set'> {
-  const { name, create, role, grant = [], revoke = [], credential } = request.body
+  const { name, create, role, grant = [], revoke = [], credential: given } = request.body
   const { finishRotation, cancelRotation, quota } = request.body
+  const credential =
+    given?.kind === 'certificate' ? { ...given, id: normalizeCertificateId(given.id) } : given
   // Only new users are refused, because one that an older version has created must keep working.
   if (create === true && (name === '.' || name === '..')) {
     throw invalid(

@@ -13,7 +13,7 @@ import {
 import { grantProblem, isTopicPrefix } from '../../access/rights.ts'
 import type { StoredGrant, User } from '../../access/table.ts'
 import type { KafkaRequest } from '../../doors/kafka/wire/messages.ts'
-import { certificatesOf, type NamedUser, namedUser, quoted } from './principals.ts'
+import { certificateIdOf, hasCertificate, type NamedUser, namedUser, quoted } from './principals.ts'
 
 export type AclBinding = KafkaRequest<'CreateAcls'>['creations'][number]
 export type AclFilter = KafkaRequest<'DescribeAcls'>
@@ -56,13 +56,14 @@ export function grantOfBinding(binding: AclBinding): { user: NamedUser; grant: S
     )
   if (!principal.startsWith(userPrefix))
     throw invalid(`the principal ${quoted(principal)} is not supported; only the type User is`)
-  const user = namedUser(principal.slice(userPrefix.length))
+  const name = principal.slice(userPrefix.length)
+  const user = namedUser(name)
   const grant = grantOfRule(ruleOf(binding))
   if (grant.on.length > onLengthMax || grantProblem(grant) !== undefined)
     throw invalid(
       `the resource name ${quoted(resourceName)} is too long for this ACL; use a shorter prefix`,
     )
-  return { user, grant: { ...grant, ...(user.certificate && { principal: user.certificate }) } }
+  return { user, grant: { ...grant, ...(user.certificate && { principal: name }) } }
 }
 
 function ruleOf(binding: AclBinding): AclRule {
@@ -126,10 +127,12 @@ export interface ListedAcl {
 
 /** Returns the ACLs of a user. Two grants can give the same ACL, because `manage` includes several. */
 export function aclsOf(user: User): ListedAcl[] {
-  const certificates = certificatesOf(user)
+  // Once the user no longer logs in with a certificate, the ACL says nothing about that certificate.
+  const principals = [...new Set(user.grants.flatMap(({ principal }) => principal ?? []))].filter(
+    (each) => hasCertificate(user, each) || hasCertificate(user, certificateIdOf(each)),
+  )
   return user.grants.flatMap((grant) => {
-    // Once the user no longer logs in with a certificate, the ACL says nothing about that certificate.
-    const name = certificates.find((id) => id === grant.principal) ?? user.name
+    const name = principals.find((each) => each === grant.principal) ?? user.name
     return rulesOfGrant(grant).flatMap((rule) => {
       const pattern = patternOf(rule)
       if (pattern === undefined) return []

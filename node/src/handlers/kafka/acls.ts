@@ -3,6 +3,7 @@
 import { groupBy } from '@quorate/protocol/private'
 import { grantOfRule, rulesOfGrant } from '../../access/acl-grants.ts'
 import type { AccessTable, StoredGrant, User } from '../../access/table.ts'
+import { KafkaArgumentError } from '../../api/kafka-errors.ts'
 import type { KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import type { UserAlteration } from '../../metadata/commands.ts'
 import { mapInSteps, type Steps } from '../../scheduling/steps.ts'
@@ -54,7 +55,13 @@ function bindingsOf(acls: readonly ListedAcl[]): AclBinding[] {
   return [...new Map(acls.map(({ binding }) => [JSON.stringify(binding), binding])).values()]
 }
 
-function* planCreation(creations: readonly AclBinding[]): Steps<AccessPlan> {
+function* planCreation(table: AccessTable, creations: readonly AclBinding[]): Steps<AccessPlan> {
+  // MirrorMaker copies ACLs by default, and the first user would make an open cluster audit every client.
+  if (table.users.size === 0)
+    throw new KafkaArgumentError(
+      'SECURITY_DISABLED',
+      'the cluster has no users, so it takes no ACLs; add the first user with: quorate user add NAME --role admin',
+    )
   if (creations.length > itemsMax) throw tooLarge()
   const wanted = yield* mapInSteps(creations, grantOfBinding)
   const byUser = groupBy(wanted, ({ user }) => user.certificate ?? user.name)
@@ -120,7 +127,7 @@ export const aclAdapters = {
   },
 
   *CreateAcls(exchange, { creations }) {
-    const status = statusOf(yield* alterAccess(exchange, () => planCreation(creations)))
+    const status = statusOf(yield* alterAccess(exchange, (table) => planCreation(table, creations)))
     return { results: creations.map((_, index) => statusAt(status, index)) }
   },
 

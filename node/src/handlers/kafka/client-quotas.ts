@@ -1,19 +1,19 @@
 // Serves DescribeClientQuotas and AlterClientQuotas, which read and change the byte rates of users and of the default
 // quota. quorate has no quotas for client ids or addresses, so a change of those is refused, and a query finds none.
 
-import {
-  invalid,
-  type Quota,
-  type QuotaChange,
-  quotaRateMin,
-  userNamePattern,
-} from '@quorate/protocol/private'
+import { invalid, type Quota, type QuotaChange, quotaRateMin } from '@quorate/protocol/private'
 import type { AccessTable } from '../../access/table.ts'
 import type { KafkaRequest, KafkaResponse } from '../../doors/kafka/wire/messages.ts'
 import type { UserAlteration } from '../../metadata/commands.ts'
 import { mapInSteps, type Steps } from '../../scheduling/steps.ts'
 import { type AccessPlan, alterAccess, readAccess, statusAt, statusOf } from './access-change.ts'
-import { certificatesOf, creatingCertificate, namedUser, quoted } from './principals.ts'
+import {
+  certificateIdOf,
+  creatingCertificate,
+  hasCertificate,
+  namedUser,
+  quoted,
+} from './principals.ts'
 import type { KafkaAdapters } from './session.ts'
 
 type Alteration = KafkaRequest<'AlterClientQuotas'>['entries'][number]
@@ -54,13 +54,11 @@ function* describe(
   if (filter === undefined && strict) return []
   if (filter?.matchType === matchTypes.default) return described(null, defaultQuota)
   const wanted = filter?.matchType === matchTypes.exact ? filter.match : null
+  const certificate = certificateIdOf(wanted ?? '')
   const limited = [...users.values()].filter(({ quota }) => quota !== undefined)
   const entries = yield* mapInSteps(limited, (user) => {
     if (wanted === null) return described(creatingCertificate(user) ?? user.name, user.quota)
-    // A name that can be that of a user always stands for that user, and never for a DNS name in a certificate.
-    const isNamed = userNamePattern.test(wanted)
-      ? user.name === wanted
-      : certificatesOf(user).includes(wanted)
+    const isNamed = user.name === wanted || hasCertificate(user, certificate)
     return isNamed ? described(wanted, user.quota) : []
   })
   return [...(wanted === null ? described(null, defaultQuota) : []), ...entries.flat()]

@@ -3,16 +3,10 @@
 // the user who logs in with that certificate.
 
 import { createHash } from 'node:crypto'
-import {
-  invalid,
-  Mismatch,
-  readValue,
-  userNamePattern,
-  userNameRule,
-  verifier,
-} from '@quorate/protocol/private'
+import { invalid, userNamePattern, userNameRule } from '@quorate/protocol/private'
 import type { User } from '../../access/table.ts'
 import type { UserAlteration } from '../../metadata/commands.ts'
+import { normalizeCertificateId } from '../../text/certificate-names.ts'
 
 /** Says for which user a step of `alter-users` is. */
 export type NamedUser = Pick<UserAlteration, 'name' | 'certificate'>
@@ -35,12 +29,24 @@ export function namedUser(kafkaName: string): NamedUser {
     )
   if (userNamePattern.test(kafkaName) && kafkaName !== '.' && kafkaName !== '..')
     return { name: kafkaName }
-  const credential = readValue(verifier, { kind: 'certificate', id: kafkaName })
-  if (certificateStart.test(kafkaName) && !(credential instanceof Mismatch))
-    return { name: derivedName(kafkaName), certificate: kafkaName }
+  const certificate = certificateIdOf(kafkaName)
+  if (certificate !== undefined) return { name: derivedName(certificate), certificate }
   throw invalid(
     `${quoted(kafkaName)} is neither a user name of ${userNameRule}, nor the subject or URI of a certificate`,
   )
+}
+
+/**
+ * Returns the certificate id that a Kafka name stands for, or undefined if it is not a subject or a URI. The two can
+ * differ, because Kafka writes some attributes of a subject, such as an email address, in hexadecimal digits.
+ */
+export function certificateIdOf(kafkaName: string): string | undefined {
+  if (!certificateStart.test(kafkaName)) return undefined
+  try {
+    return normalizeCertificateId(kafkaName)
+  } catch {
+    return undefined
+  }
 }
 
 /** Returns the name of a user that is created for a certificate, such as `shop-1f0c9a2e` for `CN=shop,O=Acme`. */
@@ -55,7 +61,11 @@ function derivedName(certificate: string): string {
   }-${hash}`
 }
 
-export function certificatesOf({ credentials }: User): string[] {
+export function hasCertificate(user: User, id: string | undefined): boolean {
+  return id !== undefined && certificatesOf(user).includes(id)
+}
+
+function certificatesOf({ credentials }: User): string[] {
   return credentials.flatMap((each) =>
     each.verifier.kind === 'certificate' ? each.verifier.id : [],
   )
