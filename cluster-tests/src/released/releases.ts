@@ -43,4 +43,6 @@ export const levelOf = {
   pausedSchedules: 7,
   keptMarks: 7,
   backupTimes: 7,
+  quotas: 8,
+  kafkaAcls: 8,
 } as const

@@ -2,11 +2,11 @@
 // its feature level here: it then runs for every release that has this level.
 import type { Release } from '../releases.ts'
 import { cursor, deadLetters, parkedRecords, unhandledRecords } from './group-work.ts'
-import { kafkaOffsets } from './kafka-work.ts'
+import { kafkaAcls, kafkaOffsets } from './kafka-work.ts'
 import { delayedRecords, halfMessages, idempotencyKeys, transactions } from './producer-work.ts'
 import { farTimers, pausedSchedule, schedules, timers } from './timer-work.ts'
 import { administration, alteredTopic, compactedTopic, grownTopic, records } from './topic-work.ts'
-import { rotatedUser } from './user-work.ts'
+import { limitedUser, rotatedUser } from './user-work.ts'
 import type { ReleaseWork } from './work.ts'
 
 const table = {
@@ -29,6 +29,8 @@ const table = {
   'grown-topic': grownTopic,
   'paused-schedule': pausedSchedule,
   'kafka-offsets': kafkaOffsets,
+  'limited-user': limitedUser,
+  'kafka-acls': kafkaAcls,
 }
 
 export type ReleaseWorkName = keyof typeof table

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Admin } from '@platformatic/kafka'
 import { levelOf } from '../releases.ts'
-import { type ReleaseWork, sendAll, type WorkContext } from './work.ts'
+import { call, type ReleaseWork, sendAll, type WorkContext } from './work.ts'
 
 /** Makes one call with a new Kafka client. The library is loaded only here, because loading it is slow. */
 async function askKafka<Answer>(
@@ -48,5 +48,33 @@ export const kafkaOffsets: ReleaseWork<void> = {
     )
     assert.deepEqual(offsets, [[context.topic.name, [1n]]])
     await commit(context, 3n, 1)
+  },
+}
+
+/** Returns an ACL that names a user by its certificate, and one for a user who has no credential. */
+function aclsOf({ topic, group }: WorkContext) {
+  const resource = { resourceType: 2, resourceName: topic.name, resourcePatternType: 3 } as const
+  const allowsDescribing = { host: '*', operation: 8, permissionType: 3 } as const
+  return [`User:CN=${group}`, `User:${group}-waiting`].map((principal) => ({
+    ...resource,
+    principal,
+    ...allowsDescribing,
+  }))
+}
+
+/** Leaves ACLs that no ordinary grant equals. */
+export const kafkaAcls: ReleaseWork<void> = {
+  level: levelOf.kafkaAcls,
+  async begin(context) {
+    const { client, group: name } = context
+    const credential = { kind: 'certificate', id: `CN=${name}` } as const
+    await call(client.admin, { verb: 'user-set', body: { name, create: true, credential } })
+    await askKafka(context, (admin) => admin.createAcls({ creations: aclsOf(context) }))
+  },
+  async finish(context) {
+    const { client, group: name } = context
+    const filters = aclsOf(context)
+    assert.deepEqual(await askKafka(context, (admin) => admin.deleteAcls({ filters })), filters)
+    await call(client.admin, { verb: 'user-remove', body: { name } })
   },
 }

@@ -24,3 +24,26 @@ export const rotatedUser: ReleaseWork<void> = {
     await call(admin, { verb: 'user-remove', body: { name } })
   },
 }
+
+const quota = { produceRate: 4096, consumeRate: 'unlimited', maxDiskBytes: 1e9 } as const
+
+/** Leaves a default quota, and a user with a quota who is rotating from a certificate to an issuer's tokens. */
+export const limitedUser: ReleaseWork<void> = {
+  level: levelOf.quotas,
+  async begin({ client: { admin }, group: name }) {
+    const certificate = { kind: 'certificate', id: `CN=${name}` } as const
+    const claim = { kind: 'oidc', claim: 'sub', value: name } as const
+    const body = { name, create: true, credential: certificate, quota }
+    await call(admin, { verb: 'user-set', body })
+    await call(admin, { verb: 'user-set', body: { name, credential: claim } })
+    await call(admin, { verb: 'default-quota', body: { quota: { maxConnections: 1000 } } })
+  },
+  async finish({ client: { admin }, group: name }) {
+    const { users, defaultQuota } = await call(admin, { verb: 'user-list', body: { name } })
+    const credentials = ['certificate', 'oidc']
+    const names = { certificates: [`CN=${name}`], claims: [`sub=${name}`] }
+    assert.deepEqual(users, [{ name, grants: [], credentials, ...names, quota }])
+    assert.deepEqual(defaultQuota, { maxConnections: 1000 })
+    await call(admin, { verb: 'user-remove', body: { name } })
+  },
+}
