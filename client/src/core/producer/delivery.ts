@@ -86,13 +86,19 @@ export class Delivery {
     this.#window.endTurn()
   }
 
-  /** Returns true if the lane waits for nothing but the user's produce rate. */
-  isThrottled(lane: Lane, nowMs: number): boolean {
+  /**
+   * Says how the user's produce rate delays the lane. With `only`, nothing else does. With `retry`, an attempt has failed
+   * for another reason, and the next one waits for the rate.
+   */
+  throttling(lane: Lane, nowMs: number): 'only' | 'retry' | undefined {
     const address = this.#parts.routing.leader(lane.topicId, lane.partition)?.address
-    if (lane.idle || address === undefined || !this.#window.isSlowed(address, nowMs)) return false
+    if (lane.idle || address === undefined || !this.#window.isSlowed(address, nowMs))
+      return undefined
     const { lastError } = lane
     const lacksRoom = lastError instanceof QuorateError && lastError.code === 'QUORATE_OVERLOADED'
-    return lastError === undefined || lacksRoom
+    if (lastError === undefined || lacksRoom) return 'only'
+    const isSent = lane.inFlight.some(({ attempts }) => attempts > 0)
+    return isSent || this.#window.holds(address, lane) ? 'retry' : undefined
   }
 
   /** Resends all of the lane's unsettled batches, because its partition has a new leader or a new term. */

@@ -72,6 +72,14 @@ export class Lane {
     return this.inFlight.length === 0 && this.queue.length === 0 && this.open === undefined
   }
 
+  /** When the lane's oldest record times out, or `Infinity` if there is none. */
+  get deadlineMs(): number {
+    let oldestMs = Number.POSITIVE_INFINITY
+    for (const { deadlineMs } of this.unsettled) oldestMs = Math.min(oldestMs, deadlineMs)
+    for (const { entries } of this.gatherings) oldestMs = Math.min(oldestMs, entries[0]!.deadlineMs)
+    return Math.max(oldestMs, this.sparedUntilMs)
+  }
+
   /** The deadline of the oldest record that is still to be sent, or the largest number if there is none. */
   get unsentDeadlineMs(): number {
     const oldest =

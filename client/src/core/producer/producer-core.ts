@@ -60,6 +60,7 @@ export class ProducerCore {
   readonly #space: BufferSpace
   /** When a batch was last acknowledged, or was waiting for the user's produce rate. */
   #acknowledgedMs = Number.NEGATIVE_INFINITY
+  #throttleCheckedMs = Number.NEGATIVE_INFINITY
   readonly #deadlines: Alarm
   #closed: QuorateError | undefined
   #ended = false
@@ -487,13 +488,20 @@ export class ProducerCore {
 
   /**
    * Restarts the delivery timeout of the lanes that wait for nothing but the user's produce rate. A full buffer may need
-   * far longer than that timeout, and the senders then feel backpressure instead of losing their records.
+   * far longer than that timeout, and the senders then feel backpressure instead of losing their records. After a
+   * failed attempt the timeout only pauses during the wait, so that the records of a broken partition still time out.
    */
   #spareThrottled(nowMs: number): void {
     if (!this.#parts.connections.quotas.limitsSends) return
+    const sinceMs = Math.max(this.#throttleCheckedMs, nowMs - 2 * throttleCheckMs)
+    this.#throttleCheckedMs = nowMs
     for (const lane of this.#lanes()) {
-      if (!this.#delivery.isThrottled(lane, nowMs)) continue
-      lane.sparedUntilMs = nowMs + this.#settings.deliveryTimeoutMs + throttleCheckMs
+      const throttling = this.#delivery.throttling(lane, nowMs)
+      if (throttling === undefined) continue
+      const waitedMs = Math.max(0, nowMs - Math.max(sinceMs, lane.retryAtMs))
+      const restartedMs = nowMs + this.#settings.deliveryTimeoutMs + throttleCheckMs
+      lane.sparedUntilMs =
+        throttling === 'only' ? restartedMs : Math.min(restartedMs, lane.deadlineMs + waitedMs)
       this.#acknowledgedMs = nowMs
     }
   }
@@ -646,12 +654,7 @@ class ProducerTopic {
   /** The earliest deadline of any record for this topic, or infinity if there is none. */
   get nextDeadlineMs(): number {
     let nextMs = this.parked.peek()?.deadlineMs ?? Number.POSITIVE_INFINITY
-    for (const lane of this.#lanes ?? []) {
-      let laneMs = Number.POSITIVE_INFINITY
-      for (const { deadlineMs } of lane.unsettled) laneMs = Math.min(laneMs, deadlineMs)
-      for (const { entries } of lane.gatherings) laneMs = Math.min(laneMs, entries[0]!.deadlineMs)
-      nextMs = Math.min(nextMs, Math.max(laneMs, lane.sparedUntilMs))
-    }
+    for (const lane of this.#lanes ?? []) nextMs = Math.min(nextMs, lane.deadlineMs)
     return nextMs
   }
 }

@@ -47,6 +47,11 @@ export class QuotaWindow {
     return false
   }
 
+  /** Returns true if the lane waits until a request to this node ends. */
+  holds(address: string, lane: Lane): boolean {
+    return this.#nodeAt(address).waiting.has(lane)
+  }
+
   /** Counts an admitted batch until `endTurn`. */
   plan(address: string, bytes: number): void {
     if (this.#quotas.limitsSends) this.#nodeAt(address).plannedBytes += bytes
