@@ -176,7 +176,8 @@ export class PacedReads {
     if (this.#caller.closed) this.#giveUp(read)
     else {
       if (waitMs !== undefined) this.#context.after(waitMs, () => this.#giveUp(read))
-      if (!this.#mayRead) this.#awaitTurn()
+      // The debt may have been paid since the caller looked, and the read must be woken then too.
+      if (this.#started === undefined || !this.#mayRead) this.#awaitTurn()
     }
   }
 
@@ -188,18 +189,26 @@ export class PacedReads {
 
   /** The connection keeps its place even if its reads give up, so that a client with short polls gets its turn too. */
   #awaitTurn(): void {
-    const { quotas } = this.#context
+    const { after, quotas } = this.#context
     this.#throttled()
     if (this.#cancel !== undefined || this.#caller.closed) return
+    let isSynchronous = true
     this.#cancel = quotas.whenAllowed(this.#caller, 'consume', () => {
-      this.#cancel = undefined
-      const bytes = this.#turnBytes
-      if (bytes !== Number.POSITIVE_INFINITY) {
-        quotas.charge(this.#caller, 'consume', bytes)
-        this.#creditBytes += bytes
-      }
-      this.#startAfter(undefined)
+      // The debt may have been paid just now. The caller may be inside an actor, which must not be given a new request.
+      if (isSynchronous) after(0, this.#takeTurn)
+      else this.#takeTurn()
     })
+    isSynchronous = false
+  }
+
+  readonly #takeTurn = (): void => {
+    this.#cancel = undefined
+    const bytes = this.#turnBytes
+    if (bytes !== Number.POSITIVE_INFINITY) {
+      this.#context.quotas.charge(this.#caller, 'consume', bytes)
+      this.#creditBytes += bytes
+    }
+    this.#startAfter(undefined)
   }
 
   /** Starts the oldest waiting read, unless another one than `previous` has just started. */
