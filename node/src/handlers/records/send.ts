@@ -148,7 +148,7 @@ function sequenceInUse(): QuorateError {
 }
 
 function* attempt(
-  { context, request: { caller }, deadline }: Send,
+  { context, request: { caller }, deadline, numbering }: Send,
   item: WriteItem,
   isRepeatable: boolean,
   refusal: string | undefined,
@@ -168,7 +168,10 @@ function* attempt(
       yield* waitFor<WriteResult>((done) => writeBatch(context, item, caller, done, refusal)),
     )
   // Only this node knows that the caller is over its disk quota, so another leader cannot be asked about a duplicate.
-  if (refusal !== undefined) return new QuorateError('QUORATE_OVERLOADED', refusal)
+  if (refusal !== undefined) {
+    const outcome = numbering?.isRetry ? 'unknown' : 'not-applied'
+    return new QuorateError('QUORATE_OVERLOADED', refusal, { outcome })
+  }
   const body = [{ ...item, topicId: cluster.topicIds.toClient(item.topicId) }]
   const onBehalfOf = item.bundle && caller
   const forwarded = { verb: 'write', topic: '', group: '', body, onBehalfOf } as const

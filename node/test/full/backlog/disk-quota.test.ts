@@ -5,6 +5,7 @@ import { chunksOf, joinChunks } from '@quorate/protocol'
 import { afterEach, beforeAll, expect, test, vi } from 'vitest'
 import { kafkaErrors } from '../../../src/api/kafka-errors.ts'
 import { topicSizesMethod } from '../../../src/handlers/activity/disk-meter.ts'
+import { handlers } from '../../../src/handlers/modules.ts'
 import { commitOf, type Login, oneRecord, partOf, RightsRig } from '../../access/rights-rig.ts'
 import { KafkaTestClient } from '../../kafka/support.ts'
 import { Brokers, TestProducer } from '../../kafka/transactions-rig.ts'
@@ -192,6 +193,38 @@ test('a resend of a stored batch succeeds, and a refused batch keeps its sequenc
   expect(write(1)).toMatchObject({ error: overloaded, detail: expect.stringContaining(exceeded) })
   shop.cap(mib)
   expect(write(1).offset).toBe(2)
+})
+
+test('a repeated send at the cap is a duplicate at the leader, and has an unknown outcome at another node', () => {
+  const shop = new Tenant()
+  const handle = handlers.send
+  let producer: string | undefined
+  // The NATS protocol cannot express a producer, so the request is changed on its way to the handler.
+  const send = (node: string, numbering: { sequence: number; retry?: boolean }): unknown => {
+    let result: unknown
+    const spy = vi.spyOn(handlers, 'send').mockImplementationOnce(function* (context, request) {
+      const asked = { ...request, verb: 'http-producer', body: undefined }
+      producer ??= (yield* handlers['http-producer'](context, asked as never)!).producer
+      const records = [{ ...request.body.records[0]!, producer, ...numbering }]
+      const reply = yield* handle(context, { ...request, body: { records } })!
+      result = reply.results[0]
+      return reply
+    })
+    shop.send(node)
+    spy.mockRestore()
+    return result
+  }
+  expect(send(shop.other, { sequence: 0 })).toMatchObject({ offset: 0 })
+  shop.fill()
+  expect([
+    send(shop.leader, { sequence: 0, retry: true }),
+    send(shop.other, { sequence: 0, retry: true }),
+    send(shop.other, { sequence: 1 }),
+  ]).toMatchObject([
+    { offset: 0, duplicate: true },
+    { error: { code: exceeded, outcome: 'unknown' } },
+    { error: { code: exceeded, outcome: 'not-applied' } },
+  ])
 })
 
 test('new parts of transactions and half messages are refused without a log entry, and open ones can end', () => {
@@ -382,6 +415,20 @@ test('the cap outlasts a failover and a restart, and a dead node blocks no user 
   cluster.start(victim)
   cluster.untilReady()
   expect([full.send(victim), free.send(victim)]).toEqual([exceeded, 'ok'])
+})
+
+test('a frozen node lifts no cap, and blocks no user that has room', () => {
+  const [full, free] = [new Tenant(), new Tenant()]
+  full.fill()
+  const frozen = ['n2', 'n3'].find((node) => node !== free.leader)!
+  rig.cluster.node(frozen).pause()
+  for (let second = 0; second < 5; second += 1) {
+    expect([full.send('n1'), free.send('n1')]).toEqual([exceeded, 'ok'])
+    rig.cluster.pass(1000)
+  }
+  rig.cluster.node(frozen).resume()
+  rig.cluster.untilReady()
+  expect([full.send(frozen), free.send(frozen)]).toEqual([exceeded, 'ok'])
 })
 
 test('doctor names a user at its cap for the topics of that user, but not to other users', () => {
