@@ -32,6 +32,8 @@ type QuotaHost = Pick<Host, 'monotonicMs' | 'setTimer' | 'clearTimer'>
 /** An idle user saves up the bytes of this much time, and may then use them at once. */
 const burstMs = 1000
 const windowMs = 10_000
+/** The debt at which `mayOverdraw` ends. It covers a user's waiting messages together with the buffers of a socket. */
+const overdraftBytesMax = 16 * 1024 * 1024
 /** Longer delays overflow the timers of Node.js. */
 const timerMsMax = 3_600_000
 
@@ -70,6 +72,15 @@ export class Quotas {
   /** True if the caller may go on now, because it has no debt and none of its user's connections waits. */
   allows(caller: QuotaHolder, direction: Direction): boolean {
     return this.#accountOf(caller)?.[direction].isOpen ?? true
+  }
+
+  /**
+   * True if a message that would otherwise be lost may be served ahead of the produce rate. It is charged as usual, and the
+   * debt is bounded, so a client that keeps ending its connections gains nothing in the long run.
+   */
+  mayOverdraw(caller: QuotaHolder): boolean {
+    const debtMs = this.delayMs(caller, 'produce')
+    return debtMs === 0 || (debtMs * this.limitOf(caller, 'produceRate')) / 1000 < overdraftBytesMax
   }
 
   /**

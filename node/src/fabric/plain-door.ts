@@ -62,8 +62,13 @@ export class PlainDoor {
     this.#caller.close()
     const untilMs = host.monotonicMs() + 2 * context.limits.dismissMs
     const step = (): void => {
-      if (this.#draining + this.#requests.inWork === 0 || host.monotonicMs() >= untilMs) done()
-      else host.setTimer(step, drainStepMs)
+      this.#requests.sends.flush()
+      if (this.#draining + this.#requests.inWork > 0 && host.monotonicMs() < untilMs)
+        host.setTimer(step, drainStepMs)
+      else {
+        this.#requests.sends.clear()
+        done()
+      }
     }
     step()
   }

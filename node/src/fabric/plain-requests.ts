@@ -93,7 +93,7 @@ export class PlainRequests {
   readonly #context: PlainContext
   readonly #caller: ConnectedCaller
   readonly #requests: ClientRequests
-  readonly #sends: PacedSends
+  readonly sends: PacedSends
   /** The number and size of the requests that wait for the user's share of the node's time. */
   readonly #waiting = { count: 0, bytes: 0 }
 
@@ -106,7 +106,7 @@ export class PlainRequests {
       context.api({ ...request, headers: withoutRequestInfo(request.headers) })
     const reads = new PacedReads(context, caller, () => {})
     this.#requests = new ClientRequests({ ...context, api }, caller, reads, () => {})
-    this.#sends = new PacedSends(context, caller, {
+    this.sends = new PacedSends(context, caller, {
       serve: (request) => this.#attempt(request, () => this.#serve(request)),
       refuse: (request, error) =>
         this.#attempt(request, () => this.#answer(request, errorReply(error))),
@@ -114,12 +114,11 @@ export class PlainRequests {
       madeRoom: () => {},
       attempt: (run) => context.shares.measure(run),
     })
-    caller.whenClosed(() => this.#sends.clear())
   }
 
   /** The number of requests that have not been answered yet. */
   get inWork(): number {
-    return this.#requests.inWork + this.#waiting.count
+    return this.#requests.inWork + this.#waiting.count + this.sends.size
   }
 
   /** Serves or refuses one request. It never throws, because that would stop the NATS client from reading. */
@@ -180,8 +179,8 @@ export class PlainRequests {
       ...(headers && { headers }),
       payload: chunksOf(payload),
     }
-    if (this.#sends.admits(request)) this.#serve(request)
-    else if (!this.#sends.isFull && !this.#caller.closed) this.#sends.add(request)
+    if (this.sends.admits(request)) this.#serve(request)
+    else if (!this.sends.isFull) this.sends.add(request)
     else {
       this.#context.counts.requestsOverloaded += 1
       this.#answer(message, overRate)

@@ -20,6 +20,7 @@ import type { MemoryLink } from './memory-door.ts'
 const expired = "-ERR 'User Authentication Expired'\r\n"
 const tooMany = "-ERR 'maximum connections exceeded'\r\n"
 const write = (inbox: number): string => `PUB $Q.1.write _INBOX.a.${inbox} 0\r\n\r\n`
+const publish = (bytes: number): string => `PUB other ${bytes}\r\n${'x'.repeat(bytes)}\r\n`
 const pod = { uris: ['spiffe://test/pod'], dnsNames: [], subjects: [] }
 
 /** A door with an issuer, whose handlers answer only when the test says so. */
@@ -221,6 +222,84 @@ describe('a quota', () => {
     expect(link.heard()).toMatch(/QUORATE_OVERLOADED.*produce rate.*Authentication Expired/s)
     expect([door.requests, door.memory.door.context.waitingRoom.bytes]).toEqual([[], 0])
   })
+
+  // Guarantee 99.
+  test.each([
+    ['its token expires', () => {}],
+    [
+      'its limit of connections is lowered',
+      (door: IssuerDoor) =>
+        door.change([{ ...job, quota: { produceRate: 1024, maxConnections: 1 } }]),
+    ],
+    ['the node stops', (door: IssuerDoor) => door.memory.door.dismissClients(() => {})],
+  ])('serves the waiting messages of a connection that ends because %s', (_name, end) => {
+    const door = new IssuerDoor()
+    door.change([{ ...job, quota: { produceRate: 1024 } }])
+    door.connect(door.fields(60_000))
+    door.memory.pass(10)
+    const link = door.logIn()
+    link.say(`${publish(50_000)}${publish(1).repeat(600)}`)
+    end(door)
+    door.passUntil(11_100)
+    const { counts, quotas } = door.memory.door.context
+    expect([link.ended, counts.throttledDrops]).toEqual([true, 0])
+    expect(quotas.usage()[0]?.produce.bytes).toBe(50_005 + 600 * 6)
+  })
+
+  test('does not let a user exceed its rate without bound by ending its logins, and reports the loss', () => {
+    const door = new IssuerDoor()
+    door.change([{ ...job, quota: { produceRate: 1024 } }])
+    const { counts, quotas } = door.memory.door.context
+    quotas.charge({ login: { user: 'job', credential: 0 } }, 'produce', 17 * 2 ** 20)
+    const link = door.logIn()
+    link.say(publish(1).repeat(3))
+    door.passUntil(12_100)
+    expect([link.heard(), counts.throttledDrops]).toEqual([expired, 1])
+    expect(door.memory.log.records.at(-1)).toMatchObject({
+      event: 'door.throttled-dropped',
+      fields: { user: 'job', messages: 3 },
+    })
+  })
+
+  test('drops the waiting messages of a user that is removed, and reports that', () => {
+    const door = new IssuerDoor()
+    door.change([{ ...job, quota: { produceRate: 1024 } }])
+    door.logIn().say(`${publish(50_000)}PUB $Q.1.produce.orders 1\r\nx\r\n`)
+    door.change([])
+    door.memory.pass(100)
+    const { counts, waitingRoom } = door.memory.door.context
+    expect([door.requests, counts.throttledDrops, waitingRoom.bytes]).toEqual([[], 1, 0])
+  })
+
+  // Guarantee 99.
+  test('serves the messages of a client that has left for as long as they need, and sends nothing more to it', () => {
+    const door = new IssuerDoor()
+    door.change([{ ...job, quota: { produceRate: 1024 } }])
+    const [leaving, staying] = [door.connect(door.fields(1e6)), door.connect(door.fields(1e6))]
+    door.memory.pass(10)
+    for (const link of [leaving, staying]) link.say('SUB work workers 1\r\n')
+    leaving.say(`${publish(500_000)}${'PUB work 1\r\nx\r\n'.repeat(20)}`)
+    leaving.hangUp()
+    for (let minute = 0; minute < 9; minute += 1) {
+      staying.say('PONG\r\n')
+      door.memory.pass(60_000)
+    }
+    expect(staying.heard().match(/MSG work/g)).toHaveLength(20)
+    expect(door.memory.door.clients).toBe(1)
+  })
+
+  test.each([{}, { name: 'quorate-client', quorate_level: 8 }])(
+    'bounds the memory of the waiting requests of many connections with %j',
+    (options) => {
+      const door = new IssuerDoor({ limits: { requestBytesMax: 2 ** 20 } })
+      door.change([{ ...job, quota: { produceRate: 1024 } }])
+      const links = Array.from({ length: 20 }, () => door.connect({ ...options, ...door.fields() }))
+      door.memory.pass(10)
+      const request = `PUB $Q.1.write _INBOX.a.1 100000\r\n${'x'.repeat(100_000)}\r\n`
+      for (const link of links) link.say(request)
+      expect(door.memory.door.context.waitingRoom.bytes).toBeLessThan(700_000)
+    },
+  )
 
   test('counts core messages for their subscriber, without using up its rate', () => {
     const door = new IssuerDoor()

@@ -7,8 +7,8 @@ import { readResponse } from '../../src/doors/kafka/wire/reader.ts'
 import { RightsRig } from '../access/rights-rig.ts'
 import { job, pod } from '../doors/guarded-door.ts'
 import { batchOf } from '../node/client.ts'
-import { DoorRig, fetchFrame, produceFrame, type RigLink } from './door-rig.ts'
-import { KafkaTestClient } from './support.ts'
+import { DoorRig, fetchFrame, frameOf, produceFrame, type RigLink } from './door-rig.ts'
+import { bearerMessage, KafkaTestClient } from './support.ts'
 
 const rate = 100_000
 
@@ -130,6 +130,42 @@ describe('a produce rate', () => {
     expect([expiring.answered(), rig.started.length]).toEqual([[0], 3])
     expect(rig.closings).toMatchObject([{ reason: 'login-expired' }])
     expect(rig.bytesOf('job', 'produce')).toBeLessThan(51_000)
+  })
+
+  // Guarantee 99.
+  test('lets a producer without acknowledgements reach its new token in time, and charges it for that', () => {
+    const rig = new QuotaRig({})
+    rig.access.change([{ ...job, quota: { produceRate: 1024 } }])
+    const link = rig.asJob(10_000)
+    const authBytes = Buffer.from(bearerMessage(rig.access.issuer.issue({ sub: 'job' }, 600_000)))
+    link.send(
+      ...Array.from({ length: 5 }, (_, id) => produceFrame(id, { bytes: 20_000, acks: 0 })),
+      frameOf('SaslHandshake', 1, { mechanism: 'OAUTHBEARER' }),
+      frameOf('SaslAuthenticate', 1, { authBytes }),
+      produceFrame(5, { acks: 0 }),
+    )
+    rig.serve(6000)
+    expect(rig.started).toHaveLength(1)
+    rig.serve(6000)
+    expect([rig.started.length, rig.closings]).toEqual([5, []])
+    rig.pass(80_000)
+    expect(rig.started).toHaveLength(5)
+    rig.pass(10_000)
+    expect(rig.started).toHaveLength(6)
+  })
+
+  test('bounds what an expiring token lets through, and reports the loss of the rest', () => {
+    const rig = new QuotaRig({})
+    rig.access.change([{ ...job, quota: { produceRate: 1024 } }])
+    const link = rig.asJob(5000)
+    const frame = produceFrame(0, { bytes: 2 ** 20, acks: 0 })
+    link.send(...Array.from({ length: 20 }, () => frame))
+    rig.serve(7000)
+    expect([rig.started.length, link.isClosed]).toEqual([17, true])
+    expect(rig.door.context.requestCounts.samples()).toContainEqual({
+      value: 1,
+      labels: { api: 'Produce', error: 'THROTTLING_QUOTA_EXCEEDED' },
+    })
   })
 })
 

@@ -3,6 +3,7 @@
 
 import type { Chunks } from '@quorate/protocol'
 import { ConnectedCaller } from '../../api/caller.ts'
+import { kafkaErrors } from '../../api/kafka-errors.ts'
 import type { ConnectionTraffic, OpenConnection } from '../../api/open-connection.ts'
 import { type LinkHandlers, type NetworkLink, tlsHandshakeByte } from '../../mesh/network.ts'
 import { sourceOf } from '../../scheduling/fair-queue.ts'
@@ -34,6 +35,11 @@ const shownClientIdLengthMax = 300
  * again only before their next request, which may follow a response that was sent after the expiry.
  */
 const renewalMs = 1000
+/**
+ * For this time before its login expires, a producer with `acks=0` is not held to its rate. Its new token is behind the
+ * requests that wait, and they would be lost with the connection.
+ */
+const overdraftMs = 3000
 const silentText = 'the client sent nothing; a NATS client should connect to the port of --listen'
 
 export class KafkaConnection implements LinkHandlers {
@@ -81,6 +87,7 @@ export class KafkaConnection implements LinkHandlers {
       identify: () => this.#login.admitByCertificate() ?? this.#leaveStrangers(),
       isBacklogged: () => this.#unsentBytes > context.limits.backlogBytesMax,
       isLoggingIn: () => !this.#login.isAdmitted && (this.#mustLogIn || this.#login.isNegotiating),
+      mayOverdraw: () => this.#mayOverdraw,
       isProduce: (frame) => this.#requests.isProduce(frame),
       serve: (frame, done) => this.#serve(frame, done),
       send: (frame) => this.#send(frame),
@@ -102,6 +109,13 @@ export class KafkaConnection implements LinkHandlers {
 
   get #lacksLogin(): boolean {
     return this.#mustLogIn && !this.#login.isAdmitted
+  }
+
+  get #mayOverdraw(): boolean {
+    if (!this.#requests.skipsAcks) return false
+    const { remainingMs } = this.#login
+    const expiresSoon = remainingMs > 0 && remainingMs <= overdraftMs
+    return expiresSoon && this.#context.quotas.mayOverdraw(this.#caller)
   }
 
   /** Describes the connection for monitoring. Returns undefined if it is closing, or still lacks a required login. */
@@ -182,6 +196,7 @@ export class KafkaConnection implements LinkHandlers {
     this.#attempt(() => {
       this.review()
       this.drained()
+      this.#pipeline.reviewThrottle()
       this.#endExpiredLogin(nowMs)
       if (this.#pipeline.isThrottled) this.#postponeDeadlines(nowMs)
       const reason = this.#missedDeadline(nowMs)
@@ -384,7 +399,12 @@ export class KafkaConnection implements LinkHandlers {
   }
 
   #log(cause: CloseCause): void {
-    this.#context.logClosed(cause, { from: this.#link.peer, clientId: this.#requests.clientId })
+    const { clientId, skipsAcks } = this.#requests
+    const from = this.#link.peer
+    this.#context.logClosed(cause, { from, clientId })
+    if (!skipsAcks || !this.#pipeline.isThrottled) return
+    this.#context.requestCounts.add('Produce', kafkaErrors.THROTTLING_QUOTA_EXCEEDED)
+    this.#context.log.warn('door.throttled-dropped', { user: this.#caller.login?.user, from })
   }
 
   #attempt(run: () => void): void {

@@ -25,6 +25,8 @@ export interface PipelineOwner {
   isBacklogged(): boolean
   /** True while the client may send only small frames, because it is logging in. */
   isLoggingIn(): boolean
+  /** True if Produce requests may go ahead of the user's rate now, because they would be lost otherwise. */
+  mayOverdraw(): boolean
   isProduce(frame: Chunks): boolean
   /**
    * Serves a request and calls `done`, possibly synchronously. If the client disconnects, `done` may never be called,
@@ -114,6 +116,14 @@ export class KafkaPipeline {
     return true
   }
 
+  /** Ends the wait for the user's rate if `mayOverdraw` has become true. */
+  reviewThrottle(): void {
+    const incoming = this.#incoming
+    if (incoming?.stopWaiting === undefined || !this.#owner.mayOverdraw()) return
+    incoming.stopWaiting()
+    this.#charge(incoming)
+  }
+
   /** Discards the input that has not been started. */
   stopReading(): void {
     this.#incoming?.stopWaiting?.()
@@ -177,18 +187,23 @@ export class KafkaPipeline {
    * continues when it is this connection's turn.
    */
   #pay(incoming: Incoming): boolean {
-    const { quotas } = this.#context
-    const { caller } = this.#owner
-    const stopWaiting = quotas.whenAllowed(caller, 'produce', () => {
-      quotas.charge(caller, 'produce', incoming.reservation.bytes)
-      incoming.isPaid = true
-      if (incoming.stopWaiting === undefined) return
-      incoming.stopWaiting = undefined
-      if (incoming.isLarge) this.#reserve(incoming)
-      else this.#owner.changed()
-    })
-    if (!incoming.isPaid) incoming.stopWaiting = stopWaiting
+    const charge = (): void => this.#charge(incoming)
+    if (this.#owner.mayOverdraw()) charge()
+    else {
+      const stopWaiting = this.#context.quotas.whenAllowed(this.#owner.caller, 'produce', charge)
+      if (!incoming.isPaid) incoming.stopWaiting = stopWaiting
+    }
     return incoming.isPaid
+  }
+
+  /** Charges a Produce request, and continues it if it has been waiting. */
+  #charge(incoming: Incoming): void {
+    this.#context.quotas.charge(this.#owner.caller, 'produce', incoming.reservation.bytes)
+    incoming.isPaid = true
+    if (incoming.stopWaiting === undefined) return
+    incoming.stopWaiting = undefined
+    if (incoming.isLarge) this.#reserve(incoming)
+    else this.#owner.changed()
   }
 
   #reserve(incoming: Incoming): void {

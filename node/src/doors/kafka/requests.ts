@@ -36,6 +36,8 @@ export class KafkaRequests {
   clientId = ''
   /** The client's library, as ApiVersions has named it. Older clients name none. */
   software = { name: '', version: '' }
+  /** True if the latest Produce request had `acks=0`, so that the client would not notice the loss of the next ones. */
+  skipsAcks = false
   readonly #context: KafkaDoorContext
   readonly #caller: ConnectedCaller
   readonly #login: KafkaLogin
@@ -137,6 +139,7 @@ export class KafkaRequests {
   }
 
   *#produce(start: RequestStart, request: KafkaRequest<'Produce'>): Task<FrameReply> {
+    this.skipsAcks = request.acks === 0
     const response = yield* this.#adapt('Produce', start, request)
     if (request.acks !== 0) {
       // The pipeline has charged the request, and holds the next one back for this time if the client does not.

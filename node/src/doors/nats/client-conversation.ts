@@ -94,6 +94,8 @@ export class ClientConversation {
   #isReplying = false
   /** Whether `sends` was full when it last changed. Other connections must not change this, because nothing would resume the parser. */
   #areSendsFull = false
+  /** True if the input was ended while the produce rate kept it from being read. */
+  #hasUnreadInput = false
   readonly sends: PacedSends
   readonly largeRequest: LargeRequest
   readonly traffic: ConnectionTraffic = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0 }
@@ -391,10 +393,20 @@ export class ClientConversation {
     notices.sweep(this.#produceRate)
   }
 
+  /** Called when no further input will be parsed, although the connection is still open. */
+  endInput(): void {
+    this.#hasUnreadInput = this.#areSendsFull
+  }
+
   close(): void {
     this.#open = false
-    this.sends.clear()
+    this.sends.clear(this.#hasUnreadInput || this.#areSendsFull)
     this.largeRequest.end()
+    this.stopDelivering()
+  }
+
+  /** Ends the subscriptions and long polls of a client that has disconnected, so that no message is sent to it. */
+  stopDelivering(): void {
     this.#fanOut.clear()
     this.#removeAll()
     this.#caller.close()

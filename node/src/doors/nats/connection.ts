@@ -139,7 +139,11 @@ export class NatsConnection implements LinkHandlers {
   #finishClosing(): void {
     this.#attempt(() => this.#goOn(true))
     const { conversation } = this
-    if (conversation?.awaitsTurn || this.#peerAwaitsTurn || conversation?.sends.lingers()) return
+    if (conversation?.awaitsTurn || this.#peerAwaitsTurn) return
+    if (conversation?.sends.lingers()) {
+      this.#attempt(() => conversation.stopDelivering())
+      return
+    }
     this.#leave({ kind: 'closed' })
     this.#entrance.release()
     this.#gone(this)
@@ -162,7 +166,11 @@ export class NatsConnection implements LinkHandlers {
     } else if (conversation !== undefined && !this.#context.logins.isStillValid(authentication)) {
       this.#endLogin()
       if (!awaitsLastAnswer(authentication.user, conversation, this.#lastSubject)) close()
-      else afterLastAnswer(this.#context, conversation, accessChangeMs, close)
+      else {
+        // The messages of a login that has been revoked must not be served.
+        conversation.sends.clear()
+        afterLastAnswer(this.#context, conversation, accessChangeMs, close)
+      }
     } else this.#checkExpiry()
   }
 
@@ -170,6 +178,7 @@ export class NatsConnection implements LinkHandlers {
     this.#authentication = undefined
     this.#relogin?.cancel()
     this.#parser.close()
+    this.conversation?.endInput()
   }
 
   /** Ends the client's login, and closes the connection once the requests in progress are answered. */
@@ -219,7 +228,7 @@ export class NatsConnection implements LinkHandlers {
       this.#relogin?.retry()
       this.#watchExpiry()
       // The client's answer to a PING could not be read.
-      if (state.conversation.isHeldForRate) return
+      if (state.conversation.isHeldForRate || this.#isLinkClosed) return
     }
     if (state.kind === 'peer') this.#reassurePeer(nowMs)
     const intervalMs = state.kind === 'peer' ? limits.peerPingIntervalMs : limits.pingIntervalMs

@@ -26,6 +26,8 @@ export function zeroCounts() {
     /** Counts the requests that were dropped because they need a reply and have no reply subject. */
     requestsDropped: 0,
     requestsOverloaded: 0,
+    /** Counts the connections that have lost messages which waited for the produce rate. */
+    throttledDrops: 0,
     permissionViolations: 0,
     ended: {
       'protocol-error': 0,

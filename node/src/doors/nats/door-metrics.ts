@@ -66,6 +66,11 @@ export function registerDoorMetrics(metrics: Metrics, door: NatsDoor): void {
     () => door.context.waitingRoom.bytes,
   )
   metrics.counterRead(
+    'quorate_door_throttled_drops_total',
+    'NATS connections that ended while messages without a reply still waited for the produce rate.',
+    () => counts.throttledDrops,
+  )
+  metrics.counterRead(
     'quorate_door_permission_violations_total',
     'Publishes and subscriptions refused because they used a reserved subject.',
     () => counts.permissionViolations,

@@ -27,8 +27,9 @@ export function awaitsLastAnswer(
 }
 
 /**
- * Ends the client's other subscriptions, and calls `done` when the answers have been sent, or after `withinMs`. It does not
- * wait for reads of records. The caller must not pass any further input to the conversation.
+ * Ends the client's other subscriptions, flushes the messages that wait for its rate, and calls `done` when the answers have
+ * been sent, or after `withinMs`. It does not wait for reads of records. The caller must not pass any further input to
+ * the conversation.
  */
 export function afterLastAnswer(
   context: DoorContext,
@@ -36,13 +37,14 @@ export function afterLastAnswer(
   withinMs: number,
   done: () => void,
 ): void {
-  conversation.sends.clear()
   for (const { pattern, id } of conversation.subscriptions) {
     if (!isOwnInbox(pattern)) conversation.unsubscribe(id, undefined)
   }
   const untilMs = context.monotonicMs() + withinMs
   const poll = (): void => {
-    const isAnswered = conversation.requestsInWork === conversation.readsInWork
+    conversation.sends.flush()
+    const isAnswered =
+      conversation.sends.size === 0 && conversation.requestsInWork === conversation.readsInWork
     if (isAnswered || context.monotonicMs() >= untilMs) done()
     else context.after(stepMs, poll)
   }

@@ -273,7 +273,10 @@ export class NatsDoor {
         return
       }
       host.setTimer(step, dismissStepMs)
-      const free = left.filter(({ conversation }) => conversation?.requestsInWork === 0)
+      for (const { conversation } of left) conversation?.sends.flush()
+      const free = left.filter(
+        ({ conversation }) => conversation?.requestsInWork === 0 && conversation.sends.size === 0,
+      )
       for (const connection of free.slice(0, atOnce)) connection.end('shutdown')
     }
     step()

@@ -17,7 +17,14 @@ import type { DoorContext } from './door-context.ts'
 
 type Context = Pick<
   DoorContext,
-  'after' | 'limits' | 'monotonicMs' | 'quotas' | 'shares' | 'waitingRoom'
+  | 'after'
+  | 'counts'
+  | 'limits'
+  | 'monotonicMs'
+  | 'quotas'
+  | 'shares'
+  | 'strangerLog'
+  | 'waitingRoom'
 >
 
 export interface PacedSendsEvents {
@@ -51,6 +58,8 @@ const overheadBytes = 256
 const copiedBytes = 16 * 1024
 /** In one turn, a connection may send at least the bytes of this much time. */
 const turnMs = 10
+/** One call of `flush` serves at most this many messages. */
+const flushedMax = 512
 
 export function overProduceRate(): QuorateError {
   return new QuorateError('QUORATE_OVERLOADED', 'the user has reached its produce rate')
@@ -65,7 +74,7 @@ export class PacedSends {
   readonly #context: Context
   readonly #caller: Caller
   readonly #events: PacedSendsEvents
-  /** The waiting messages, oldest first. Invariant: after a discarded request, all requests are discarded. */
+  /** The waiting messages, oldest first. Invariant: with `resends`, all requests after a discarded one are discarded. */
   readonly #queue = new Set<Waiting>()
   /** The user to whom the queue's memory is booked. */
   #user = ''
@@ -93,7 +102,8 @@ export class PacedSends {
   get isFull(): boolean {
     if (this.#queue.size === 0) return false
     if (this.#queue.size >= this.#context.limits.requestsPerClientMax) return true
-    return (!this.resends || this.#unanswered > 0) && !this.#hasRoom
+    const mayDiscard = this.resends && this.#unanswered === 0
+    return !this.#hasRoom && (!mayDiscard || this.#context.waitingRoom.isOverrun)
   }
 
   get #hasRoom(): boolean {
@@ -118,7 +128,8 @@ export class PacedSends {
     const isLarge = chargedBytes > this.#context.limits.maxPayloadBytes
     const hasRoom = isLarge ? this.#context.waitingRoom.hasRoom(this.#user) : this.#hasRoom
     // A batch that overtook a discarded one would be refused for its sequence number, after it had been charged.
-    const isDiscarded = this.resends && isAwaited(message) && (this.#discarded > 0 || !hasRoom)
+    const mustResend = this.resends && (this.#discarded > 0 || !hasRoom)
+    const isDiscarded = isAwaited(message) && (mustResend || this.#context.waitingRoom.isOverrun)
     const kept = isDiscarded ? { ...withoutContent(message), payload: chunksOf() } : message
     const keptBytes = chargedBytesOf(kept) + kept.subject.length + (kept.reply?.length ?? 0)
     const item = keptBytes < copiedBytes ? copyOf(kept) : kept
@@ -162,14 +173,40 @@ export class PacedSends {
     return this.#isLingering
   }
 
-  /** Refuses the waiting requests, and drops the other messages. */
-  clear(): void {
+  /**
+   * Empties the queue of a connection that the node is about to end, and must be repeated until `size` is 0. Requests are
+   * refused. The other messages are served ahead of the rate, because their sender could not learn of their loss.
+   */
+  flush(): void {
+    if (this.#queue.size === 0) return
+    this.#events.attempt(() => {
+      this.#refuse(() => true)
+      const keptCount = this.#queue.size - flushedMax
+      for (const waiting of this.#queue) {
+        if (this.#queue.size <= keptCount || this.#events.isBlocked()) break
+        if (!this.#context.quotas.mayOverdraw(this.#caller)) break
+        this.#serve(waiting)
+      }
+      this.#events.madeRoom()
+    })
+  }
+
+  /**
+   * Refuses the waiting requests, and drops the other messages. `hasUnreadInput` is true if the rate has kept the
+   * connection from being read, so that further messages may be lost.
+   */
+  clear(hasUnreadInput = false): void {
     this.#cancel?.()
     this.#cancel = undefined
     if (this.#isLingering) this.#context.waitingRoom.change(this.#user, 0, -1)
     this.#isLingering = false
     this.#refuse(() => true)
+    const messages = [...this.#queue].filter(({ item }) => typeof item !== 'function').length
     for (const waiting of this.#queue) this.#remove(waiting)
+    if (messages === 0 && (!hasUnreadInput || this.resends)) return
+    const { counts, strangerLog } = this.#context
+    counts.throttledDrops += 1
+    strangerLog.warn('door.throttled-dropped', { user: this.#user, messages, hasUnreadInput })
   }
 
   #push(
@@ -213,7 +250,6 @@ export class PacedSends {
   #serveTurn(): void {
     const { quotas, shares } = this.#context
     for (const waiting of this.#queue) {
-      const { item } = waiting
       // On a busy node a turn comes late, and must then use what the user has saved up meanwhile.
       const isOver = this.#turnBytes <= 0 && quotas.delayMs(this.#caller, 'produce') > 0
       if (this.#events.isBlocked() || (isOver && waiting.chargedBytes > 0)) return
@@ -221,12 +257,17 @@ export class PacedSends {
         this.#refuse(({ isDiscarded }) => isDiscarded)
         continue
       }
-      this.#remove(waiting)
-      this.#charge(waiting.chargedBytes)
-      if (typeof item === 'function') item()
-      else this.#events.serve(item)
+      this.#serve(waiting)
       if (shares.isSpent) return
     }
+  }
+
+  #serve(waiting: Waiting): void {
+    const { item } = waiting
+    this.#remove(waiting)
+    this.#charge(waiting.chargedBytes)
+    if (typeof item === 'function') item()
+    else this.#events.serve(item)
   }
 
   #refuse(isRefused: (waiting: Waiting) => boolean): void {

@@ -4,6 +4,7 @@
 const userBytesMax = 4 * 1024 * 1024
 /** The most connections of one user that have closed while their messages wait. */
 const lingeringMax = 64
+const overrunFactor = 4
 
 export class WaitingRoom {
   readonly #bytesMax: number
@@ -17,6 +18,11 @@ export class WaitingRoom {
 
   get bytes(): number {
     return this.#bytes
+  }
+
+  /** True if what the connections keep beyond the room has grown so large that it endangers the node's memory. */
+  get isOverrun(): boolean {
+    return this.#bytes >= overrunFactor * this.#bytesMax
   }
 
   hasRoom(user: string): boolean {

@@ -1,7 +1,8 @@
 // The produce and consume rates at the NATS door, in simulated time.
 // Guarantee 99.
 import { chunksOf, emptyChunks } from '@quorate/protocol'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { handlers } from '../../../src/handlers/modules.ts'
 import { expectRate, kib, QuotaRig, recordOf, sumOf, times } from '../../doors/quota-rig.ts'
 import { PlainClient } from '../../fabric/plain-client.ts'
 import type { Pending } from '../../node/client.ts'
@@ -63,6 +64,60 @@ describe('a producer over its rate', () => {
     rig.cluster.pass(7000)
     expect(program.errors.length + program.storedBytes / kib).toBe(1000)
     expect(program.errors[0]?.code).toBe('QUORATE_DELIVERY_TIMEOUT')
+  })
+
+  test('does not time out if a resend after a restart waits longer than its timeout', () => {
+    const rig = new QuotaRig()
+    rig.create('orders')
+    const user = rig.user({ produceRate: 4 * kib })
+    const programs = times(3, () => rig.program(user))
+    for (const each of programs) each.send('orders', 2, 40 * kib, { deliveryTimeoutMs: 5000 })
+    rig.cluster.pass(2000)
+    rig.cluster.crash('n1')
+    rig.cluster.start('n1')
+    rig.cluster.pass(60_000)
+    expect(programs.flatMap(({ errors }) => errors)).toEqual([])
+    expect(sumOf(programs, 'storedBytes')).toBe(240 * kib)
+  })
+
+  test('still times out for a partition that refuses every attempt, while others wait for the rate', () => {
+    const rig = new QuotaRig()
+    rig.create('orders')
+    const brokenId = rig.create('broken')
+    const write = handlers.write
+    const spy = vi.spyOn(handlers, 'write').mockImplementation((context, request) => {
+      const respond: typeof request.respond = (results) =>
+        request.respond(
+          results.map((each) =>
+            each.topicId === brokenId ? { ...each, error: 'QUORATE_TIMEOUT' } : each,
+          ),
+        )
+      return write(context, { ...request, respond })
+    })
+    onTestFinished(() => spy.mockRestore())
+    const program = rig.program(rig.user({ produceRate: 10 * kib }))
+    program.send('orders', 1000).send('broken', 1, kib, { deliveryTimeoutMs: 2000 })
+    rig.cluster.pass(40_000)
+    expect(program.errors.map(({ code }) => code)).toEqual(['QUORATE_DELIVERY_TIMEOUT'])
+  })
+
+  test('stores half messages that wait longer than their timeout', () => {
+    const rig = new QuotaRig()
+    rig.create('orders')
+    const { core } = rig.program(rig.user({ produceRate: 10 * kib }))
+    const member = core.halfMember({ producerGroup: 'shop' }, () => {})
+    const errors: unknown[] = []
+    for (let count = 0; count < 8; count += 1) {
+      const half = member.begin()
+      const records = [recordOf('orders', new Uint8Array(20 * kib))]
+      half.hold(records, { timeoutMs: 2000, ordered: false }, (error) => {
+        errors.push(error)
+        if (error === undefined) half.commit(() => {})
+      })
+      rig.cluster.pass(100)
+    }
+    rig.cluster.pass(16_000)
+    expect([errors, rig.endOf('orders')]).toEqual([times(8, () => undefined), 8])
   })
 
   test('goes on at full speed when the rate is lifted', () => {
@@ -198,6 +253,17 @@ describe('a standard client over its produce rate', () => {
     for (const all of sent) expectRate(answered(all), 30)
   })
 
+  test('loses no record without a reply subject when its node stops', () => {
+    const rig = new QuotaRig(3)
+    rig.create('orders')
+    const { client } = rig.connect(rig.user({ produceRate: kib }), 'n2')
+    for (let at = 0; at < 60; at += 1) client.publish('$Q.1.produce.orders', value)
+    rig.cluster.pass(500)
+    rig.cluster.stop('n2')
+    rig.cluster.pass(1000)
+    expect(rig.endOf('orders')).toBe(60)
+  })
+
   test('on a fabric is slowed too, and so are its reads', () => {
     const rig = new QuotaRig(1, { fabric: { user: 'user1' } })
     const user = rig.user({ produceRate: 20 * kib, consumeRate: 10 * kib })
@@ -214,6 +280,35 @@ describe('a standard client over its produce rate', () => {
     for (let count = 0; count < 50;) if (plain.ask('$Q.1.next.g.orders').code === 'ok') count += 1
     expectRate(rig.cluster.simulation.nowMs - sinceMs, 4000)
     expect(rig.endOf('orders')).toBe(200)
+  })
+})
+
+describe('standard clients on a fabric over their produce rate', () => {
+  test('are refused when their room is full, and what is refused is not stored', () => {
+    const rig = new QuotaRig(1, { fabric: { user: 'user1' } })
+    rig.user({ produceRate: 1024 * kib })
+    rig.create('orders')
+    const plain = new PlainClient(rig.cluster)
+    rig.cluster.pass(200)
+    const replies = times(40, () => plain.start('$Q.1.produce.orders', 'x'.repeat(200 * kib)))
+    const codes = replies.map((reply) => reply().code)
+    expect(new Set(codes)).toEqual(new Set(['ok', 'QUORATE_OVERLOADED']))
+    expect(rig.endOf('orders')).toBe(codes.filter((code) => code === 'ok').length)
+    expect(rig.metric(waitingBytes)).toBe(0)
+  })
+
+  test('lose no waiting record when a node stops', () => {
+    const rig = new QuotaRig(3, { fabric: { user: 'user1' } })
+    rig.user({ produceRate: kib })
+    rig.create('orders')
+    const plain = new PlainClient(rig.cluster)
+    rig.cluster.pass(200)
+    for (let at = 0; at < 60; at += 1) plain.publish('$Q.1.produce.orders', undefined, value)
+    rig.cluster.pass(500)
+    expect(rig.metric(waitingBytes, 'n2')).toBeGreaterThan(0)
+    rig.cluster.stop('n2')
+    rig.cluster.pass(40_000)
+    expect(rig.endOf('orders')).toBe(60)
   })
 })
 
