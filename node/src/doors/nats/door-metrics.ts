@@ -60,6 +60,15 @@ export function registerDoorMetrics(metrics: Metrics, door: NatsDoor): void {
       return door.requestsInWork.bytes
     },
   )
+  registerThrottleMetrics(metrics, door)
+  metrics.counterRead(
+    'quorate_door_permission_violations_total',
+    'Publishes and subscriptions refused because they used a reserved subject.',
+    () => counts.permissionViolations,
+  )
+}
+
+function registerThrottleMetrics(metrics: Metrics, door: NatsDoor): void {
   metrics.gauge(
     'quorate_door_throttled_bytes',
     'Bytes of NATS messages that wait because their user is over its produce rate.',
@@ -68,12 +77,7 @@ export function registerDoorMetrics(metrics: Metrics, door: NatsDoor): void {
   metrics.counterRead(
     'quorate_door_throttled_drops_total',
     'NATS connections that ended while messages without a reply still waited for the produce rate.',
-    () => counts.throttledDrops,
-  )
-  metrics.counterRead(
-    'quorate_door_permission_violations_total',
-    'Publishes and subscriptions refused because they used a reserved subject.',
-    () => counts.permissionViolations,
+    () => door.counts.throttledDrops,
   )
 }
 

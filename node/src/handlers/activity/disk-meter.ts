@@ -97,6 +97,10 @@ export class DiskMeter implements DiskGauge {
     return this.#context.cluster.nodeIds().length
   }
 
+  monotonicMs(): number {
+    return this.#context.host.monotonicMs()
+  }
+
   tick(): void {
     const { host, diskCaps } = this.#context
     if (this.#cappedUsers().length === 0 && diskCaps.isEmpty) return

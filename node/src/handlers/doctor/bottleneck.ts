@@ -33,6 +33,7 @@ import {
   usableHandlers,
 } from './facts.ts'
 import { failuresHaveStopped, timeoutAdvice } from './failures.ts'
+import { consumeRateReached } from './quotas.ts'
 import { most, neverMs, sum } from './summary.ts'
 import { thresholds } from './thresholds.ts'
 import { errorClause, finding, idOf, placeOf, reorder } from './verdicts.ts'
@@ -178,10 +179,10 @@ const sharedAdvice =
 export function bottleneckOf(facts: GroupFacts): Bottleneck {
   const { handlerMs, progress } = facts
   const isBusy = busyShareOf(facts) >= thresholds.busyShare
-  const mayBeRate = !isBusy && couldWaitForRate(facts)
+  const likelyRate = isBusy ? undefined : rateOfIdleHandlers(facts)
   if (isStalled(facts)) {
-    return mayBeRate && facts.sums.leased === 0
-      ? rateLimit(facts)
+    return likelyRate && facts.sums.leased === 0
+      ? likelyRate
       : { limitedBy: 'unknown', finding: noProgress(facts) }
   }
   if (rateShareOf(facts) >= thresholds.rateShare) return rateLimit(facts)
@@ -190,13 +191,13 @@ export function bottleneckOf(facts: GroupFacts): Bottleneck {
   // The average number of handlers that are busy with this topic, by Little's law. A hot key would keep one handler
   // busy, so a value well below 1 points to the rate limit instead.
   const occupied = (progress.counts.attemptRate * (handlerMs ?? 0)) / 1000
-  if (mayBeRate && occupied < 0.5) return rateLimit(facts)
+  if (likelyRate && occupied < 0.5) return likelyRate
   const [key, partition] = [hotKey(facts), hotPartition(facts)]
   if (key) return { limitedBy: 'keys', finding: key }
   if (partition) return { limitedBy: 'partitions', finding: partition }
   if (handlerMs === undefined || facts.now === null) return untimed(facts)
   const ordered = orderLimit(facts, occupied)
-  if (ordered === undefined && !isBusy) return mayBeRate ? rateLimit(facts) : idle(facts)
+  if (ordered === undefined && !isBusy) return likelyRate ?? idle(facts)
   return (
     failures(facts) ??
     computing(facts) ??
@@ -206,6 +207,13 @@ export function bottleneckOf(facts: GroupFacts): Bottleneck {
     possibleQueue(facts) ??
     tooFewHandlers(facts)
   )
+}
+
+/** Returns the rate that may explain idle handlers: that of the group, or the consume rate of a user. */
+function rateOfIdleHandlers(facts: GroupFacts): Bottleneck | undefined {
+  if (couldWaitForRate(facts)) return rateLimit(facts)
+  const found = consumeRateReached(facts)
+  return found && { limitedBy: 'rate', finding: found }
 }
 
 function rateShareOf({ group, pooledRate }: GroupFacts): number {

@@ -3,7 +3,6 @@
 // group id.
 
 import { type DiagnoseReply, type Diagnosis, type Finding, isLetterTopic } from '@quorate/protocol'
-import type { User } from '../../access/table.ts'
 import type { AnyRequest, ApiRequest, CallResult } from '../../api/request.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import { stayingNodes } from '../../metadata/execute-nodes.ts'
@@ -20,6 +19,7 @@ import { seesAll, seesGroup, seesTopic, shownRefusal } from '../common/visibilit
 import { shownMember } from '../groups/members.ts'
 import { type DiagnosisContext, type Facts, factsOf } from './facts.ts'
 import { diagnosisOf } from './findings.ts'
+import { limitedUsersOf } from './limited-users.ts'
 import { factsMethod, type NodeFacts } from './node-facts.ts'
 import { askOperators } from './refusals.ts'
 import { finding } from './verdicts.ts'
@@ -33,7 +33,6 @@ type Context = Needs<
   | 'peers'
   | 'held'
   | 'fullDisks'
-  | 'diskCaps'
   | 'shares'
 >
 
@@ -47,8 +46,6 @@ interface Subject {
  * without a quorum.
  */
 const synchronizeMs = 300
-/** The grants of at most this many users are compared with each topic. */
-const usersAtCapMax = 20
 
 function* handleDiagnose(context: Context, request: ApiRequest<'diagnose'>): ReplyTask<'diagnose'> {
   const body = request.body
@@ -87,19 +84,14 @@ function roundOf(
     hasQuorum,
     hasThreeNodes: stayingNodes(context.metadata().state).length >= 3,
     fullDisks: fullDisksOf(context, answers),
-    usersAtCap: usersAtCap(context, request),
+    limitedUsers: limitedUsersOf(
+      context,
+      request,
+      answers.map(({ limitedUsers }) => limitedUsers),
+    ),
     metadata: context.metadata(),
     isLimited: !seesAll(context, request),
   }
-}
-
-function usersAtCap(context: Context, request: AnyRequest): User[] {
-  const { diskCaps, guard } = context
-  const names = seesAll(context, request) ? diskCaps.users() : [request.caller.login?.user ?? '']
-  return names
-    .filter((name) => diskCaps.isExceeded(name))
-    .slice(0, usersAtCapMax)
-    .flatMap((name) => guard.current.table?.users.get(name) ?? [])
 }
 
 /** Combines the gossip about full disks, which covers older nodes too, with the answers, which are more recent. */

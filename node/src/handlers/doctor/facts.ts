@@ -11,7 +11,6 @@ import {
   replayPartition,
 } from '@quorate/protocol'
 import { groupBy } from '@quorate/protocol/private'
-import type { User } from '../../access/table.ts'
 import { ratioOf } from '../../limits/watched-limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import type { MetadataMachine, TopicMetadata } from '../../metadata/machine.ts'
@@ -19,6 +18,7 @@ import { handlerMsOf } from '../../partition/delivery/scale.ts'
 import type { FullDisks } from '../../partition/intake/full-disks.ts'
 import type { SizedTopic } from '../common/filling-limits.ts'
 import { latestOf } from '../groups/members.ts'
+import type { LimitedUsers } from './limited-users.ts'
 import type { FactsHere, NodeFacts } from './node-facts.ts'
 import {
   emptySummary,
@@ -47,8 +47,7 @@ export interface DiagnosisContext {
   /** True if the cluster has at least three nodes that are not leaving. */
   readonly hasThreeNodes: boolean
   readonly fullDisks: FullDisks
-  /** Some users that have reached their disk cap. A caller without the role monitor learns only of itself. */
-  readonly usersAtCap: readonly User[]
+  readonly limitedUsers: LimitedUsers
   readonly metadata: MetadataMachine
   /** True if the caller lacks the role monitor, so that the diagnosis must not describe the nodes. */
   readonly isLimited: boolean

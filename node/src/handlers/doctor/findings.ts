@@ -49,7 +49,8 @@ import {
   timeoutAdvice,
 } from './failures.ts'
 import { changingProtocol, kafkaFindings, partlyCommitted } from './kafka-groups.ts'
-import { diskCapReached, disksFull, intakeRefuses, limitFindings, walBehind } from './refusals.ts'
+import { diskCapReached, produceRateReached } from './quotas.ts'
+import { disksFull, intakeRefuses, limitFindings, walBehind } from './refusals.ts'
 import { twoReplicas } from './replicas.ts'
 import { neverMs } from './summary.ts'
 import { thresholds } from './thresholds.ts'
@@ -95,7 +96,12 @@ export function diagnosisOf(facts: Facts): Diagnosis {
     ...(group && { group: group.name }),
     ...(group?.protocol && { protocol: group.protocol }),
     ...first,
-    also: [...also, ...remarks, ...(facts.hasThreeNodes ? [] : two)],
+    also: [
+      ...also,
+      ...remarks,
+      ...given(produceRateReached(facts)),
+      ...(facts.hasThreeNodes ? [] : two),
+    ],
     evidence: evidenceOf({ ...facts, refusal }),
     ...(scale && { scale }),
   }

@@ -7,6 +7,7 @@ import { counted, roughDurationText, roughSizeText } from '../../text/units.ts'
 import { some } from '../common/page.ts'
 import { type Command, command, inline } from './commands.ts'
 import { type GroupFacts, isCatchingUp } from './facts.ts'
+import { consumeRateReached } from './quotas.ts'
 import { most } from './summary.ts'
 import { thresholds } from './thresholds.ts'
 import { finding } from './verdicts.ts'
@@ -102,6 +103,8 @@ function behind(facts: GroupFacts): Finding | undefined {
   if (ageMs < thresholds.kafkaCommitMs || isCatchingUp(facts)) return undefined
   const cause = `the Kafka group is ${counted(sums.lag, 'record')} and ${roughDurationText(ageMs)} behind`
   if (facts.kafkaWaiting) return changingProtocol(facts, 'too-few-members', cause)
+  const slowed = consumeRateReached(facts)
+  if (slowed !== undefined) return slowed
   const look = describe(facts)
   const [[partition, lag] = [0, 0]] = most(lags, ([, records]) => records)
   if (lags.length > 1 && lag >= thresholds.hotPartitionShare * sums.lag) {

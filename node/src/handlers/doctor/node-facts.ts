@@ -36,6 +36,7 @@ import { firstWithin, firstWithinInSteps } from '../common/page.ts'
 import { servedBy } from '../common/peer-calls.ts'
 import { indexHere, listBytesMax, readStates } from '../groups/states.ts'
 import { kafkaMembersHere } from '../kafka/members.ts'
+import { limitedHere, limitedUsersSchema } from './limited-users.ts'
 import { type Summary, sum, summaryOf, summarySchema, sumOf } from './summary.ts'
 import { stuckAfterMs, thresholds } from './thresholds.ts'
 
@@ -51,6 +52,8 @@ type Context = Needs<
   | 'usage'
   | 'fullDisks'
   | 'reports'
+  | 'quotas'
+  | 'diskCaps'
 >
 
 const subjectSchema = s.inline({ topicId: s.integer, groupId: s.optionalOrUndefined(s.integer) })
@@ -114,6 +117,8 @@ const answerSchema = s.inline({
   largest: s.optionalOrUndefined(s.list(s.inline({ topic: s.text, sizeBytes: s.number }))),
   /** The full limits of the node itself that make its partitions refuse sends. Older nodes omit this field. */
   fullLimits: s.optionalOrUndefined(s.list(fillingLimit)),
+  /** The users that a quota has slowed or refused on the node lately, if any. */
+  limitedUsers: s.optionalOrUndefined(limitedUsersSchema),
   /** The facts for each requested pair of topic and group, in order. The list is truncated to fit in a page. */
   facts: s.refined(s.list(factsSchema), { minItems: 1 }),
 })
@@ -157,6 +162,7 @@ export const factsMethod: PeerMethod<ValueOf<typeof requestSchema>, NodeFacts, C
       refusing,
       largest: isAnyFull ? largestTopics(context) : undefined,
       fullLimits: fillingLimits(context, (usages.get(0) ?? []).filter(isRefusing)),
+      limitedUsers: limitedHere(context),
       facts: yield* context.reports.continued(firstWithinInSteps(facts), arrivedMs),
     }
   }),

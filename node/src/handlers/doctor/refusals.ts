@@ -4,7 +4,6 @@
 
 import { type Finding, isLetterTopic, slowedDetail } from '@quorate/protocol'
 import { kafkaTopicName } from '@quorate/protocol/private'
-import { allowedBy } from '../../access/rights.ts'
 import { isRefusing, type WatchedLimit } from '../../limits/watched-limits.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
 import { counted } from '../../text/units.ts'
@@ -75,22 +74,6 @@ export function disksFull(facts: Facts): Finding | undefined {
     cause: `${refused}, because ${causes.filter(Boolean).join(' and ')}${users}`,
     advice: advice.filter(Boolean).join('; '),
     look: command('cluster status'),
-  })
-}
-
-export function diskCapReached({ topic, usersAtCap, isLimited }: Facts): Finding | undefined {
-  const permission = { right: 'produce', on: topic.name } as const
-  const names = usersAtCap.filter((user) => allowedBy(user, permission)).map(({ name }) => name)
-  // No user sends to an internal topic.
-  if (names.length === 0 || topic.name.startsWith('$')) return undefined
-  const raise = command('user quota', names[0], { '--max-disk': 'SIZE' })
-  return finding('sends-refused', {
-    cause:
-      names.length === 1
-        ? `the sends of user ${names[0]} are refused, because its topics have reached its disk cap`
-        : `the sends of the users ${some(names)} are refused, because their topics have reached their disk caps`,
-    advice: `shorten the retention of those topics, or have an administrator raise the cap with ${inline(raise)}`,
-    ...(!isLimited && { look: command('user top') }),
   })
 }
 

@@ -26,6 +26,7 @@ export interface DiskGauge {
   /** Returns the user's current cap, which is `Infinity` if it has none. */
   capOf(user: string): number
   nodeCount(): number
+  monotonicMs(): number
   /** Requests a measurement before the periodic one. It must not measure before it returns. */
   measureSoon(): void
 }
@@ -42,6 +43,8 @@ interface Account {
   /** The requests that wait for a measurement, oldest first. */
   readonly waiting: Set<{ readonly bytes: number; readonly done: DiskVerdict }>
   waitingBytes: number
+  /** When this node last refused records of the user. */
+  refusedMs?: number | undefined
 }
 
 /** A batch that may be held is charged this many times, because releasing it appends a copy. */
@@ -51,6 +54,7 @@ export const heldCopies = 2
 const allowancePart = 0.1
 /** A node's allowance is at least this large, unless the user has less room. That keeps a user with a small cap fast. */
 const allowanceBytesMin = 1024 * 1024
+const recentMs = 60_000
 
 export class DiskCaps {
   #gauge: DiskGauge | undefined
@@ -117,6 +121,14 @@ export class DiskCaps {
     return [...this.#accounts.keys()]
   }
 
+  /** Returns the users at their cap whose records this node has refused in the last minute. */
+  refusedUsers(): string[] {
+    const sinceMs = (this.#gauge?.monotonicMs() ?? 0) - recentMs
+    return [...this.#accounts].flatMap(([user, { refusedMs }]) =>
+      refusedMs !== undefined && refusedMs > sinceMs && this.isExceeded(user) ? user : [],
+    )
+  }
+
   /** Must be called before the nodes are asked for their sizes. */
   beginMeasurement(): void {
     for (const account of this.#accounts.values()) account.coveredBytes = account.chargedBytes
@@ -168,8 +180,10 @@ export class DiskCaps {
   }
 
   #decide(user: string, account: Account, bytes: number): string | undefined {
-    if (account.use !== undefined && this.isExceeded(user))
+    if (account.use !== undefined && this.isExceeded(user)) {
+      account.refusedMs = this.#gauge?.monotonicMs()
       return refusalOf(user, this.#capOf(user), account.use)
+    }
     account.chargedBytes += bytes
     if (2 * account.chargedBytes >= this.#allowanceBytes(user, account)) this.#gauge?.measureSoon()
     return undefined

@@ -431,10 +431,12 @@ test('a frozen node lifts no cap, and blocks no user that has room', () => {
   expect([full.send(frozen), free.send(frozen)]).toEqual([exceeded, 'ok'])
 })
 
-test('doctor names a user at its cap for the topics of that user, but not to other users', () => {
+test('doctor names a user that was refused at its cap for the topics of that user, but not to other users', () => {
   const [tenant, other] = [new Tenant(), new Tenant()]
   tenant.fill()
   const diagnose = (by: Login, name: string) => by.call('diagnose', { name }).diagnoses[0]
+  expect(diagnose(rig.owner, tenant.topic).verdict).toBe('healthy')
+  expect(tenant.send('n2')).toBe(exceeded)
   const refused = { verdict: 'sends-refused', cause: expect.stringContaining(tenant.user) }
   expect(diagnose(rig.owner, tenant.topic)).toMatchObject(refused)
   expect(diagnose(tenant.at(), tenant.topic)).toMatchObject(refused)

@@ -312,6 +312,42 @@ describe('standard clients on a fabric over their produce rate', () => {
   })
 })
 
+describe('doctor', () => {
+  test.each([
+    ['slow', 10 * kib, times(40, () => value)],
+    ['stalled', kib, [value.repeat(50)]],
+  ])('names the consume rate that has left a group %s', (_name, consumeRate, values) => {
+    const rig = new QuotaRig()
+    const topicId = rig.create('orders')
+    const user = rig.user({ consumeRate })
+    rig.program(user).consume('orders')
+    for (let second = 0; second < 40; second += 1) {
+      rig.owner.client.write({ topicId, partition: 0, values })
+      rig.cluster.pass(1000)
+    }
+    expect(rig.owner.call('diagnose', { name: 'g' }).diagnoses).toMatchObject([
+      {
+        cause: expect.stringContaining(`a consume rate is slowing user ${user}`),
+        scale: { limitedBy: 'rate' },
+      },
+    ])
+  })
+
+  test('remarks on a slowed producer, and calls its topic healthy', () => {
+    const rig = new QuotaRig()
+    rig.create('orders')
+    const user = rig.user({ produceRate: kib })
+    rig.program(user).send('orders', 100)
+    rig.cluster.pass(2000)
+    const [diagnosis] = rig.owner.call('diagnose', { name: 'orders' }).diagnoses
+    expect(diagnosis).toMatchObject({
+      verdict: 'healthy',
+      also: [{ cause: expect.stringContaining(`a produce rate is slowing user ${user}`) }],
+    })
+    expect(diagnosis.evidence.refusal).toBeUndefined()
+  })
+})
+
 describe('a consumer over its rate', () => {
   test.each([
     ['consume', 1, false],
