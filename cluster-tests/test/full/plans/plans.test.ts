@@ -80,6 +80,7 @@ const firstPlans: Readonly<Partial<Record<PlanKind, number>>> = {
   'sim-kafka': 8,
   'sim-streams': 6,
   'sim-consumers': 1,
+  // Guarantees 98 and 99.
   'sim-quotas': 4,
 }
 const countedMin = 160
@@ -230,7 +231,6 @@ const floors: Readonly<Partial<Record<PlanKind, (totals: Totals) => Floors>>> = 
       ...['native refusals as too large', 'Kafka refusals as too large', 'limits raised'],
     ]),
   }),
-  // Guarantees 98 and 99.
   'sim-quotas': ({ runs }) => ({
     'quotas renewals': 3 * runs,
     'quotas throttled users': runs,
