@@ -302,10 +302,10 @@ const rights: Readonly<Record<string, readonly Row[]>> = {
   '--subscribe': subjectGrant,
 }
 const byteRate: readonly Row[] = [
-  ['1MB/s', 'must be a rate of at least 1KiB/s'],
-  ['1000', 'must be a rate of at least 1KiB/s'],
-  ['0KiB/s', 'must be a rate of at least 1KiB/s'],
-  ['1MiB/m', 'must be a rate of at least 1KiB/s'],
+  ['1MB/s', 'must be a rate in KiB/s, MiB/s or GiB/s'],
+  ['1000', 'must be a rate in KiB/s, MiB/s or GiB/s'],
+  ['0KiB/s', 'must be a rate in KiB/s, MiB/s or GiB/s'],
+  ['1MiB/m', 'must be a rate in KiB/s, MiB/s or GiB/s'],
   ['1.5MiB/s', accepted],
   ['unlimited', accepted],
 ]
@@ -318,8 +318,8 @@ const quota: Readonly<Record<string, readonly Row[]>> = {
     ['default', accepted],
   ],
   '--max-disk': [
-    ['10', 'must be a size with a unit'],
-    ['10GB', 'must be a size with a unit'],
+    ['10', 'must be a size in KiB, MiB, GiB or TiB'],
+    ['10GB', 'must be a size in KiB, MiB, GiB or TiB'],
     ['10GiB', accepted],
   ],
 }

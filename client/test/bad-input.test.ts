@@ -128,7 +128,8 @@ const calls: Readonly<Record<string, Call>> = {
       // A user and a password are taken only together.
       user: 'null',
       password: 'null',
-      token: 'digits text null',
+      token: 'digits text null function',
+      tokenFile: 'null',
       nkeySeed: 'null',
       tls: 'null true object',
       // Released versions ignore this name, so a wrong value only turns tracing off, with a warning.

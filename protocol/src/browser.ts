@@ -8,6 +8,7 @@ export { type CommandFlags, commandWords, shellWord } from './errors/shell.ts'
 export { verdictTitle } from './errors/verdict-titles.ts'
 export { kafkaTopicName } from './kafka/kafka-names.ts'
 export { type HttpRouteId, httpApiPrefix, httpRoutes } from './operations/http-routes.ts'
+export { parseQuotaLimit, quotaLimitText, quotaOptions } from './options/quota-options.ts'
 export {
   deletesData,
   isIgnoredOption,

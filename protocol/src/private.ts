@@ -369,6 +369,7 @@ export type {
   KafkaSyncReply,
 } from './kafka/kafka-group-operations.ts'
 export { allowsLargeRecords, kafkaBatchLimit, nativeBatchLimit } from './options/batch-limits.ts'
+export { parseQuotaLimit, quotaLimitText, quotaOptions } from './options/quota-options.ts'
 export {
   overdueTicksDetail,
   recurrenceOf,

@@ -3,14 +3,13 @@
 import { roughSizeText } from '@quorate/node/text/units'
 import {
   callOperation,
-  parseAmount,
+  parseQuotaLimit,
   type Quota,
   type QuotaChange,
   type QuotaName,
+  quotaLimitText,
   quotaNames,
-  quotaRateMin,
-  sizeText,
-  sizeUnits,
+  quotaOptions,
   type UserUsage,
 } from '@quorate/protocol/private'
 import type { CliCommand } from '../common/command.ts'
@@ -23,96 +22,66 @@ export type QuotaOptions = {
   readonly [Name in 'produceRate' | 'consumeRate' | 'maxConnections' | 'maxDisk']?: string
 }
 
-interface QuotaFlag {
-  readonly flag: string
-  readonly attribute: keyof QuotaOptions
-  /** The placeholder of the value in the help. */
-  readonly value: string
-  readonly description: string
-  /** Says which values are valid, for an error. */
-  readonly expected: string
-  /** Returns NaN if the text is not valid. */
-  parse(text: string): number
-  format(limit: number): string
+/** For each limit, its property in the parsed options, and the placeholder and description in the help. */
+const flags: Readonly<
+  Record<QuotaName, readonly [attribute: keyof QuotaOptions, value: string, description: string]>
+> = {
+  produceRate: [
+    'produceRate',
+    'rate',
+    'slow the user down when it sends more than this to one node, such as 1MiB/s',
+  ],
+  consumeRate: [
+    'consumeRate',
+    'rate',
+    'slow the user down when it reads more than this from one node',
+  ],
+  maxConnections: [
+    'maxConnections',
+    'count',
+    'the number of connections that the user may have to one node',
+  ],
+  maxDiskBytes: [
+    'maxDisk',
+    'size',
+    "refuse the user's sends while the topics to which it may send take more than this on one node, such as 10GiB",
+  ],
 }
 
-function atLeast(minimum: number, value: number): number {
-  return Number.isSafeInteger(value) && value >= minimum ? value : Number.NaN
-}
-
-const rate = {
-  value: 'rate',
-  expected: `a rate of at least ${sizeText(quotaRateMin)}/s, such as 1MiB/s`,
-  parse: (text: string): number =>
-    atLeast(quotaRateMin, parseAmount(sizeUnits, text.replace(/\/s$/, ''))),
-  format: (limit: number): string => `${sizeText(limit)}/s`,
-}
-
-const flags: Readonly<Record<QuotaName, QuotaFlag>> = {
-  produceRate: {
-    ...rate,
-    flag: '--produce-rate',
-    attribute: 'produceRate',
-    description: 'slow the user down when it sends more than this to one node, such as 1MiB/s',
-  },
-  consumeRate: {
-    ...rate,
-    flag: '--consume-rate',
-    attribute: 'consumeRate',
-    description: 'slow the user down when it reads more than this from one node',
-  },
-  maxConnections: {
-    flag: '--max-connections',
-    attribute: 'maxConnections',
-    value: 'count',
-    description: 'the number of connections that the user may have to one node',
-    expected: 'a whole number of at least 1',
-    parse: (text) => (/^\d+$/.test(text) ? atLeast(1, Number(text)) : Number.NaN),
-    format: String,
-  },
-  maxDiskBytes: {
-    flag: '--max-disk',
-    attribute: 'maxDisk',
-    value: 'size',
-    description:
-      "refuse the user's sends while the topics to which it may send take more than this on one node, such as 10GiB",
-    expected: 'a size with a unit, such as 10GiB',
-    parse: (text) => atLeast(1, parseAmount(sizeUnits, text)),
-    format: sizeText,
-  },
-}
-
-export function quotaOptions(command: CliCommand): CliCommand {
-  for (const { flag, value, description } of Object.values(flags))
-    command.option(`${flag} <${value}>`, description)
+export function withQuotaFlags(command: CliCommand): CliCommand {
+  for (const name of quotaNames) {
+    const [, value, description] = flags[name]
+    command.option(`${quotaOptions[name].flag} <${value}>`, description)
+  }
   return command
 }
 
 /** Returns the change that the flags ask for, or undefined if there is no such flag. */
 export function quotaChangeOf(options: QuotaOptions): QuotaChange | undefined {
   const entries = quotaNames.flatMap((name) => {
-    const { flag, attribute, expected, parse } = flags[name]
-    const text = options[attribute]
+    const text = options[flags[name][0]]
     if (text === undefined) return []
-    const limit = text === 'unlimited' || text === 'default' ? text : parse(text)
-    if (!Number.isNaN(limit)) return [[name, limit] as const]
-    throw new UsageError(`${flag} must be ${expected}, or unlimited, or default, not ${text}`)
+    const limit = parseQuotaLimit(name, text)
+    if (limit !== undefined) return [[name, limit] as const]
+    const { flag, expected } = quotaOptions[name]
+    throw new UsageError(
+      `${flag} must be ${expected}, not ${text}; it also takes unlimited and default`,
+    )
   })
   return entries.length === 0 ? undefined : Object.fromEntries(entries)
 }
 
-function limitText(name: QuotaName, limit: number | 'unlimited' = 'unlimited'): string {
-  return limit === 'unlimited' ? limit : flags[name].format(limit)
-}
-
-/** Returns the flags that set a quota, such as `--produce-rate 1MiB/s`. */
-export function quotaText(quota: Quota = {}): string {
-  const set = quotaNames.filter((name) => quota[name] !== undefined)
-  return set.map((name) => `${flags[name].flag} ${limitText(name, quota[name])}`).join(' ')
+/** Returns a line for each limit that holds for a user, such as `--produce-rate 1MiB/s (default)`. */
+export function quotaLines(own: Quota | undefined, defaults: Quota | undefined): string[] {
+  return quotaNames.flatMap((name) => {
+    const limit = own?.[name] ?? defaults?.[name]
+    if (limit === undefined) return []
+    return `  ${quotaOptions[name].flag} ${quotaLimitText(name, limit)}${own?.[name] === undefined ? ' (default)' : ''}`
+  })
 }
 
 export function defineQuotaCommands(user: CliCommand): void {
-  quotaOptions(user.command('quota [user]').clientOptions())
+  withQuotaFlags(user.command('quota [user]').clientOptions())
     .description(
       "show or change a user's quota; the value unlimited lifts a limit, and default makes it follow the default quota",
     )
@@ -145,18 +114,21 @@ async function runQuota(
     const body = name === undefined ? {} : { name }
     const { locked, users, defaultQuota } = await callOperation(admin, { verb: 'user-list', body })
     const own = name === undefined ? undefined : users[0]?.quota
-    const lines = quotaNames.map((each) => {
-      const isInherited = name !== undefined && own?.[each] === undefined
-      const limit = limitText(each, own?.[each] ?? defaultQuota?.[each])
-      return `${flags[each].flag} ${limit}${isInherited ? ' (default)' : ''}`
-    })
+    const lines =
+      name === undefined ? quotaLines(defaultQuota, undefined) : quotaLines(own, defaultQuota)
     const result = {
       ...(name !== undefined && { user: name, quota: own ?? {} }),
       defaultQuota: defaultQuota ?? {},
       ...(change && { unconfirmed: change.unconfirmed }),
     }
     const title = name === undefined ? 'the default quota' : `the quota of ${name}`
-    printResult(options.output, result, [`${title}, on each node:`, ...lines].join('\n  '))
+    printResult(
+      options.output,
+      result,
+      lines.length === 0
+        ? `${title} has no limits`
+        : [`${title}, on each node:`, ...lines].join('\n'),
+    )
     if (change === undefined) return
     warnOfUnconfirmed(change)
     if (!locked) {

@@ -10,9 +10,11 @@ import {
   type UserSetRequest,
   userNamePattern,
   userNameRule,
+  type Verifier,
 } from '@quorate/protocol/private'
 import { UsageError } from '../common/errors.ts'
 import type { OutputRow } from '../common/output.ts'
+import { loginWarnings } from '../common/tls-warnings.ts'
 import { rightsText } from './grants.ts'
 
 export function checkUser(name: string): void {
@@ -47,7 +49,27 @@ export function setUser({ admin }: Client, body: UserSetRequest): Promise<Access
   return callOperation(admin, { verb: 'user-set', body })
 }
 
-export function userRow({ name, role, credentials, grants }: UserDescription): OutputRow {
+/** Returns a line for each sign that a new certificate or claim will not work. */
+export async function externalLoginNotes({ admin }: Client, verifier: Verifier): Promise<string> {
+  if (verifier.kind !== 'certificate' && verifier.kind !== 'oidc') return ''
+  // The user has been changed, so the command must not fail because of a note.
+  const status = await admin.clusterStatus({ timeout: '2s' }).catch(() => undefined)
+  const notes = loginWarnings(status?.nodes ?? []).map((line) => `warning: ${line}\n`)
+  if (verifier.kind === 'certificate' && /^(?:C|O|DC)=.*,CN=[^,]*$/.test(verifier.id)) {
+    notes.push(
+      'note: a subject usually begins with CN here; if you have copied it from openssl, give it with its "subject=", which reverses the order\n',
+    )
+  }
+  return notes.join('')
+}
+
+export function userRow(user: UserDescription): OutputRow {
+  const { name, role, certificates = [], claims = [], grants } = user
+  const credentials = [
+    ...user.credentials.filter((kind) => kind !== 'certificate' && kind !== 'oidc'),
+    ...certificates.map((id) => `certificate ${id}`),
+    ...claims.map((claim) => `oidc ${claim}`),
+  ]
   return { user: name, role, credentials, grants: rightsText({ grants }) }
 }
 

@@ -6,6 +6,7 @@ import { QuorateError } from '@quorate/protocol'
 import {
   type AccessChange,
   callOperation,
+  type Quota,
   shellWord,
   type UserDescription,
   type UserSetRequest,
@@ -45,13 +46,14 @@ import {
   defineQuotaCommands,
   type QuotaOptions,
   quotaChangeOf,
-  quotaOptions,
-  quotaText,
+  quotaLines,
+  withQuotaFlags,
 } from './quota.ts'
 import { remainingText } from './remaining-schedules.ts'
 import {
   checkUser,
   describeUser,
+  externalLoginNotes,
   listUsers,
   setUser,
   userRow,
@@ -70,7 +72,7 @@ const missingFields: Readonly<Record<string, string>> = {
 
 export function define(user: CliCommand): void {
   user.example('quorate user add shop --produce orders --out shop.json')
-  quotaOptions(credentialOptions(rightsOptions(user.command('add <user>').clientOptions())))
+  withQuotaFlags(credentialOptions(rightsOptions(user.command('add <user>').clientOptions())))
     .description('create a user; by default its password is generated, and shown only once')
     .example('quorate user add billing --consume orders --group billing --out billing.json')
     .action(runAdd)
@@ -215,6 +217,7 @@ async function issue(
     process.stderr.write(`next: complete ${out} with ${missing}\n`)
   }
   warnOfUnconfirmed(change)
+  process.stderr.write(await externalLoginNotes(client, verifier))
   // A node that lacks the change would audit a failed login, which delays a lock.
   if (out !== undefined && missing === undefined && change.unconfirmed.length === 0) {
     process.stderr.write(await certificateWarning(out, content, target))
@@ -234,12 +237,17 @@ async function runList(options: ClientOptions): Promise<void> {
 
 async function runDescribe(name: string, options: ClientOptions): Promise<void> {
   checkUser(name)
-  const user = await withClient(options, (client) => describeUser(client, name))
-  printResult(options.output, user, userText(user))
+  const { users, defaultQuota } = await withClient(options, ({ admin }) =>
+    callOperation(admin, { verb: 'user-list', body: { name } }),
+  )
+  const [user] = users
+  if (user === undefined) throw new QuorateError('QUORATE_UNKNOWN_USER', name)
+  printResult(options.output, user, userText(user, defaultQuota))
 }
 
-function userText(user: UserDescription): string {
+function userText(user: UserDescription, defaultQuota?: Quota): string {
   const { name, role, credentials, certificates = [], claims = [], scram, grants, quota } = user
+  const limits = quotaLines(quota, defaultQuota)
   const rotation = credentials.length > 1 ? ' (a rotation is unfinished)' : ''
   return [
     `user: ${name}`,
@@ -250,7 +258,7 @@ function userText(user: UserDescription): string {
       : [`  a Kafka tool has set the password, for ${scram.join(' and ')}`]),
     ...certificates.map((id) => `  --certificate ${printable(shellWord(id))}`),
     ...claims.map((claim) => `  --oidc ${printable(shellWord(claim))}`),
-    ...(quota === undefined ? [] : [`quota: ${quotaText(quota)}`]),
+    ...(limits.length === 0 ? [] : ['quota:', ...limits]),
     grants.length === 0 ? 'grants: none' : 'grants:',
     ...grants.map((grant) => `  ${rightsText({ grants: [grant] })}`),
   ].join('\n')

@@ -177,7 +177,7 @@ function adviceFor(
   }
   if (error.code !== 'QUORATE_CONNECTION_FAILED') return undefined
   if (error.message.includes('too many connections')) {
-    return `close other programs of this user, or ask an admin to raise its limit with quorate user quota ${user ?? 'USER'} --max-connections N`
+    return `close other programs of this user, or ask an admin to raise its limit with quorate user quota ${user ?? 'USER'} --max-connections N; a login with --plan or --data has no limit`
   }
   if (via) return fabricAdvice
   if (source === undefined) return undefined

@@ -1,9 +1,10 @@
-// Finds the problems with TLS that `quorate cluster status` and `quorate doctor` report: certificates that expire
-// soon, and strict nodes in a cluster that is not locked.
+// Finds the problems with TLS and logins that `quorate cluster status` and `quorate doctor` report: certificates that expire
+// soon, nodes that refuse some kind of login, and strict nodes in a cluster that is not locked.
 
 import type { ClusterStatus } from '@quorate/client'
 import { counted } from '@quorate/node/text/units'
 import { nearExpiry } from '@quorate/protocol/private'
+import { printable } from './text.ts'
 
 const dayMs = 86_400_000
 
@@ -26,6 +27,7 @@ export function tlsWarnings(
       : ['its certificate', 'quorate cert issue']
     return `! ${node}: ${what} ${expiryText(expiry.leftMs)}; run ${command}, or replace the file of --tls-cert`
   })
+  lines.push(...loginWarnings(nodes).map((line) => `! ${line}`))
   const strict = secured.filter((each) => each.strict).map(({ node }) => node)
   if (locked !== false || strict.length === 0) return lines
   const exposed = 'a node on loopback or with --insecure admits everybody'
@@ -33,6 +35,14 @@ export function tlsWarnings(
     ...lines,
     `! the cluster is not locked: strict nodes (${strict.join(', ')}) require a login, but ${exposed}; run quorate cluster lock`,
   ]
+}
+
+export function loginWarnings(nodes: ClusterStatus['nodes']): string[] {
+  return nodes.flatMap((state) =>
+    state.up
+      ? (state.loginProblems ?? []).map((problem) => `${state.node}: ${printable(problem)}`)
+      : [],
+  )
 }
 
 function expiryText(leftMs: number): string {

@@ -38,7 +38,7 @@ export function rereading<Content>(
 
 /** Throws QUORATE_INVALID_ARGUMENT if the file does not hold exactly one token. */
 export function readTokenFile(path: string): string {
-  const name = `the token file ${path}`
+  const name = `the tokenFile ${path}`
   const token = fileText(bytesOf(name, path))
   const problem = whyNoToken(token)
   if (problem !== undefined) throw invalid(`${name} holds ${problem}`)

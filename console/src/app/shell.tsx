@@ -6,6 +6,7 @@ import { isConnected } from '../api/client.ts'
 import { logOut, type Session } from '../api/session.ts'
 import logo from '../logo.svg'
 import { useStore } from '../store.ts'
+import { visible } from '../text/user-text.ts'
 import { Overlays } from '../ui/action.tsx'
 import { Icon } from '../ui/icon.tsx'
 import { address, href } from '../ui/location.ts'
@@ -84,7 +85,7 @@ export function Shell({ session }: { session: Session }): VNode {
 }
 
 function SidebarFoot({ session }: { session: Session }): VNode {
-  const { user, role, certificate, node, version } = session
+  const { user, role, subject, certificate, node, version } = session
   const other = useStore(theme) === 'dark' ? 'Light' : 'Dark'
   const [error, setError] = useState<Error>()
   return (
@@ -110,6 +111,7 @@ function SidebarFoot({ session }: { session: Session }): VNode {
             Logged in as {user}
             {role && ` (${role})`}
             {certificate && ' by a client certificate'}
+            {!certificate && subject !== undefined && `, for ${visible(subject)}`}
           </span>
         )}
         {node !== undefined && (

@@ -1,18 +1,11 @@
 // Shows the users with their roles, grants and quotas, and explains why a user has or lacks a right.
-import { backupGrant, grantRights, quotaNames } from '@quorate/protocol/browser'
-import type {
-  Explanation,
-  Grant,
-  Quota,
-  QuotaName,
-  UserDescription,
-} from '@quorate/protocol/private'
+import { backupGrant, grantRights } from '@quorate/protocol/browser'
+import type { Explanation, Grant, UserDescription } from '@quorate/protocol/private'
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { allPages, call } from '../api/client.ts'
 import { useLoad } from '../api/load.ts'
 import { session } from '../api/session.ts'
-import { formatBytes } from '../text/format.ts'
 import { command } from '../text/shell.ts'
 import { visible } from '../text/user-text.ts'
 import { ActionButton, ActionDialog } from '../ui/action.tsx'
@@ -24,6 +17,7 @@ import { href, setQuery } from '../ui/location.ts'
 import { Await, Empty, errorText, Notice } from '../ui/states.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { TopUsers } from './cluster/top-users.tsx'
+import { UserQuota } from './user-quota.tsx'
 
 const grantText = ({ right, on }: Grant): string => visible(`${right} ${on}`)
 
@@ -115,12 +109,13 @@ export function UserPage({ name }: { name: string }): VNode {
       parents={[{ label: 'Users', href: href(['users']) }]}
       description={
         user &&
-        `${user.role ? `Has the role ${user.role}` : 'Has no role'}, and logs in with: ${visible(loginsOf(user).join(', ') || 'nothing yet')}.`
+        `The user has ${user.role ? `the role ${user.role}` : 'no role'}, and logs in with: ${visible(loginsOf(user).join(', ') || 'nothing yet')}.`
       }
     >
       <Await loaded={loaded}>
         {({ users, defaultQuota }) => (
           <>
+            <TopUsers only={name} />
             <Grants user={users[0]!} />
             <UserQuota user={users[0]!} defaults={defaultQuota} />
             <Explain user={users[0]!} />
@@ -137,49 +132,6 @@ function loginsOf({ credentials, certificates = [], claims = [] }: UserDescripti
     ...certificates.map((id) => `a certificate for ${id}`),
     ...claims.map((claim) => `an issuer's token with ${claim}`),
   ]
-}
-
-const limits: Readonly<
-  Record<QuotaName, readonly [label: string, format: (limit: number) => string]>
-> = {
-  produceRate: ['Produce rate', (bytes) => `${formatBytes(bytes)}/s`],
-  consumeRate: ['Consume rate', (bytes) => `${formatBytes(bytes)}/s`],
-  maxConnections: ['Connections', String],
-  maxDiskBytes: ['Disk cap', formatBytes],
-}
-
-function UserQuota({
-  user: { name, quota },
-  defaults,
-}: {
-  user: UserDescription
-  defaults: Quota | undefined
-}): VNode {
-  const limitText = (each: QuotaName): string => {
-    const limit = quota?.[each] ?? defaults?.[each] ?? 'unlimited'
-    return limit === 'unlimited' ? limit : limits[each][1](limit)
-  }
-  return (
-    <Card title="Quota on each node">
-      <Table
-        label="Quota"
-        rows={quotaNames}
-        keyOf={(each) => each}
-        columns={[
-          { title: 'Limit', cell: (each) => limits[each][0] },
-          { title: 'Value', cell: limitText },
-          {
-            title: 'Set for',
-            kind: 'wide',
-            cell: (each) => (quota?.[each] === undefined ? 'all users' : 'this user'),
-          },
-        ]}
-      />
-      <div class="pad">
-        <CommandLine text={command('user quota', [name], { '--produce-rate': '1MiB/s' })} />
-      </div>
-    </Card>
-  )
 }
 
 function Grants({ user: { name, grants } }: { user: UserDescription }): VNode {

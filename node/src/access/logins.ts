@@ -20,6 +20,7 @@ import {
 } from './external-identity.ts'
 import type { Guard } from './guard.ts'
 import { Handshakes } from './handshakes.ts'
+import { hasCredentialKind } from './login-problems.ts'
 import { type ClusterSecrets, verifyOwnerProof } from './owner.ts'
 import { isSameParameters, parametersOf } from './password-parameters.ts'
 import { type PasswordDependencies, type PasswordResult, Passwords } from './passwords.ts'
@@ -62,6 +63,8 @@ export interface LoginsOptions extends Pick<PasswordDependencies, 'nonce' | 'has
   readonly guard: Guard
   readonly host: Pick<Host, 'monotonicMs' | 'wallMs' | 'setTimer' | 'nextTurn'>
   readonly tokenVerifier?: TokenVerifier | undefined
+  /** Returns true if the node asks clients for a certificate. */
+  readonly verifiesCertificates?: () => boolean
   /** Without secrets, the owner cannot log in. */
   readonly secrets?: ClusterSecrets
 }
@@ -77,9 +80,19 @@ export class Logins {
   readonly #nonce: () => string
   readonly #host: LoginsOptions['host']
   readonly #tokenVerifier: TokenVerifier | undefined
+  readonly #verifiesCertificates: LoginsOptions['verifiesCertificates']
   readonly #indexes = new WeakMap<AccessTable, LoginIndex>()
 
-  constructor({ guard, host, secrets, nonce, hashPassword, tokenVerifier }: LoginsOptions) {
+  constructor({
+    guard,
+    host,
+    secrets,
+    nonce,
+    hashPassword,
+    tokenVerifier,
+    verifiesCertificates,
+  }: LoginsOptions) {
+    this.#verifiesCertificates = verifiesCertificates
     this.#host = host
     this.#tokenVerifier = tokenVerifier
     this.#guard = guard
@@ -134,7 +147,13 @@ export class Logins {
 
   #byCertificate(table: AccessTable, origin: Origin): LoginResult {
     const { certificate } = origin
-    if (certificate === undefined) return this.#conclude('wrong', origin)
+    if (certificate === undefined) {
+      const lacksFlag =
+        this.#verifiesCertificates?.() === false && hasCredentialKind(table, 'certificate')
+      const reason =
+        'the client has sent no credentials, and the node asks for no certificate, because it has no --client-ca'
+      return this.#conclude(lacksFlag ? { reason } : 'wrong', origin)
+    }
     const subject = certificate.uris[0] ?? certificate.subjects[0] ?? certificate.dnsNames[0]
     const login = loginByCertificate(this.#indexOf(table), certificate)
     const reason = certificate.problem ?? 'no user has a name of this certificate'

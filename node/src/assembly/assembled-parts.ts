@@ -187,6 +187,7 @@ export class AssembledParts implements NodeParts {
       nonce,
       hashPassword,
       tokenVerifier,
+      verifiesCertificates: () => this.environment.certificate?.()?.verifiesClients === true,
     })
   }
 

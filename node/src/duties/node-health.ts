@@ -2,6 +2,7 @@
 // and reads everything else on demand.
 
 import type { NodeDamage } from '@quorate/protocol'
+import { loginProblems } from '../access/login-problems.ts'
 import type { HealthCheck } from '../doors/http/routes.ts'
 import type { ClusterView, OwnStatus } from '../handlers/common/context.ts'
 import { reachesMetadataQuorum } from '../handlers/common/metadata.ts'
@@ -168,6 +169,7 @@ export class NodeHealth {
       ...timeAhead,
       ...(clockSkew !== undefined && { clockSkew }),
       ...this.#tls(),
+      ...this.#loginProblems(),
       ...(zone !== undefined && { zone }),
       ...(kafka !== undefined && { kafka }),
       ...(this.#sources.fabric !== undefined && { fabric: true }),
@@ -196,6 +198,16 @@ export class NodeHealth {
       ...(issuer !== undefined && { issuer }),
     }
     return { tls }
+  }
+
+  #loginProblems(): Pick<OwnStatus, 'loginProblems'> {
+    const { environment, guard } = this.#sources
+    const found = loginProblems(guard.current.table, {
+      verifiesCertificates: environment.certificate?.()?.verifiesClients === true,
+      verifiesTokens: environment.tokenVerifier !== undefined,
+      isIssuerFailing: environment.issuerKeys?.isFailing === true,
+    })
+    return found.length === 0 ? {} : { loginProblems: found }
   }
 
   #timeAhead(): Pick<OwnStatus, 'timeAhead'> {

@@ -136,6 +136,8 @@ const nodeFields = {
   clockSkew: optional(inline({ skewMs: number, disputed: flag })),
   /** This is present if the node has a certificate, and therefore accepts TLS. */
   tls: optional(inline(tlsFields)),
+  /** Says why some users cannot log in at this node, for example because it lacks `--client-ca`. It is absent if all can. */
+  loginProblems: optional(list(text)),
   /** The zone with which the node was started. It is absent if the node has none. */
   zone: optional(text),
   /** The `host:port` that the node advertises to Kafka clients. It is absent if the node does not serve them. */

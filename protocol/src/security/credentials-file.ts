@@ -79,8 +79,12 @@ export function readCredentials(path: string, files: Files): CredentialsFile {
   }
   // The client decodes the certificates when it needs them, and then reports a damaged one.
   if (isGiven(ca) && !(isText(ca) && /-----BEGIN [A-Z0-9 ]*CERTIFICATE-----/.test(ca))) {
+    const isPath = isText(ca) && /^\S+\.(?:pem|crt)$/.test(ca)
+    const hint = isPath
+      ? '; it holds the content and not a path, and `quorate cert trust` fills it in'
+      : ''
     const why = isText(ca) ? `, but it ${whyNoCertificate(splitPem(ca))}` : ''
-    throw refused(`is not valid: ca must be a certificate in PEM format${why}`)
+    throw refused(`is not valid: ca must be a certificate in PEM format${why}${hint}`)
   }
   return {
     ...login,
@@ -116,7 +120,7 @@ export function loginOf(
   }
   if (secrets.length === 0 && login.certFile === undefined) {
     if (login.user === undefined) return undefined
-    throw refused('user needs a password, a token or an nkeySeed')
+    throw refused('user needs a password, a token or an nkeySeed, or a tokenFile or a certFile')
   }
   if (login.password !== undefined && login.user === undefined) {
     throw refused('password needs a user')

@@ -3,6 +3,7 @@
 import json
 import os
 import ssl
+import time
 from base64 import b64encode
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -143,8 +144,10 @@ class Login:
         if token_file := self._credentials.token_file:
             facts.append(f"the token file is {token_file}")
         if claims := claims_of(proof.token or ""):
-            shown = (f"{name} {json.dumps(claims.get(name))[:200]}" for name in ("iss", "aud", "sub", "exp"))
+            shown = (f"{name} {json.dumps(claims.get(name))[:200]}" for name in ("iss", "aud", "sub"))
             facts.append(f"the token has {', '.join(shown)}")
+            if isinstance(expiry := claims.get("exp"), int | float) and 0 < expiry < 2**32:
+                facts.append(f"its expiry is {time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime(expiry))}")
         elif self._credentials.certificate and not proof.headers:
             facts.append(
                 f"the node needs --client-ca and a user for the certificate {self._credentials.certificate[0]}"

@@ -755,6 +755,29 @@ describe('the console', needs('chromium'), () => {
     await shows('Yes, because of the grant “consume orders”.')
   })
 
+  test('an administrator finds the user that sends most, and slows it down', async () => {
+    const file = join(dev.folder, 'bulk.json')
+    const asAdmin = ['--credentials', join(dev.folder, 'ada.json')]
+    await dev.run(['user', 'add', 'bulk', '--produce', 'meanwhile', '--out', file, ...asAdmin])
+    const send = () => dev.run(['produce', 'meanwhile', 'x'.repeat(50_000), '--credentials', file])
+    await send()
+    await page.getByRole('link', { name: 'Users' }).first().click()
+    await shows('bulk', rows('Busiest users').first())
+    await expectAccessible('the busiest users')
+    await link('bulk').click()
+    await button('Change the quota').click()
+    await dialog().getByLabel('Produce rate').fill('2KB/s')
+    expect(await button('Change', dialog()).isDisabled()).toBe(true)
+    await dialog().getByLabel('Produce rate').fill('2KiB/s')
+    expect(await confirm('Change')).toBe('quorate user quota bulk --produce-rate 2KiB/s')
+    await shows('2KiB/s', rows('Quota'))
+    await send()
+    await shows('produce rate', rows('Current use'))
+    expect((await dev.run(['user', 'top', ...asAdmin])).stdout).toMatch(/^bulk .*\(throttled\)/m)
+    const described = await dev.run(['user', 'quota', 'bulk', '--max-connections', '5', ...asAdmin])
+    expect(described.stdout).toContain('  --produce-rate 2KiB/s\n  --max-connections 5\n')
+  })
+
   test('a user lists timers only with the right consume, and changes them only with produce', async () => {
     const asAdmin = ['--credentials', join(dev.folder, 'ada.json')]
     await dev.run(['user', 'grant', 'mona', '--produce', 'reminders', ...asAdmin])

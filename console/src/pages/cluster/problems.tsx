@@ -99,6 +99,9 @@ function nodeProblems(state: NodeState): Problem[] {
   const expiresInMs = tls && nearExpiry(tls, Date.now())?.leftMs
   const found: readonly (readonly [unknown, Tone, string])[] = [
     [refusing, 'bad', `${node} refuses new records with ${refusing}.`],
+    ...(state.loginProblems ?? []).map(
+      (problem) => [true, 'warning', `${node}: ${problem}.`] as const,
+    ),
     [
       halted.length,
       'bad',

@@ -26,6 +26,7 @@ const columns: readonly Column<UserUsage>[] = [
     sortBy: ({ user }) => user,
     cell: ({ user }) => <span class="name">{user}</span>,
   },
+  { title: 'Limited by', kind: 'wide', cell: (usage) => <Limited usage={usage} /> },
   figureColumn('Sends', (usage) => usage.produceBytesPerSecond, formatByteRate),
   figureColumn('Reads', (usage) => usage.consumeBytesPerSecond, formatByteRate),
   figureColumn('Connections', (usage) => usage.connections),
@@ -39,19 +40,20 @@ const columns: readonly Column<UserUsage>[] = [
         `${formatBytes(diskBytes)} of ${formatBytes(maxDiskBytes)}`
       ),
   },
-  { title: 'Limited by', kind: 'wide', cell: (usage) => <Limited usage={usage} /> },
 ]
 
-/** Shows nothing while no user is active, as on a cluster without users. */
-export function TopUsers(): VNode | null {
+/** Shows nothing while no user is active, as on a cluster without users. With `only`, it shows just that user. */
+export function TopUsers({ only }: { only?: string }): VNode | null {
   const { data } = useLoad('top users', (signal) => call('listTopUsers', {}, signal))
-  if (data === undefined || data.users.length === 0) return null
+  const users = data?.users.filter(({ user }) => user === (only ?? user)) ?? []
+  if (data === undefined || users.length === 0) return null
+  const title = only === undefined ? 'Busiest users' : 'Current use'
   const lacking = data.missing.length === 0 ? '' : `, without ${data.missing.join(' and ')}`
   return (
-    <Card title={`Busiest users${lacking}`}>
+    <Card title={title + lacking}>
       <Table
-        label="Busiest users"
-        rows={data.users}
+        label={title}
+        rows={users}
         rowsAtOnce={10}
         keyOf={({ user }) => user}
         columns={columns}
