@@ -84,7 +84,7 @@ export const verdictTable: Readonly<Record<BacklogVerdict, VerdictRow>> = {
   ),
   'producer-burst': row(
     'D12',
-    `Records arrived at ${burstFactor} times the usual rate or more, or the group has reached its \`rate\` limit.`,
+    `Records arrived at ${burstFactor} times the usual rate or more, or the group has reached its \`rate\` limit or the consume rate of its user.`,
     'Wait, raise the limit that the advice names, or limit the backlog.',
   ),
   'too-few-members': row(
