@@ -4,6 +4,7 @@
 import { eventClass } from '@quorate/actors/testing'
 import type { NodeOptions } from '@quorate/node/config/node-environment'
 import { keyBytesMax } from '@quorate/node/partition/intake/key-capacity'
+import { heldLimits } from '@quorate/protocol'
 import type { Call, HeldSend, LogAccount } from '../../simulator/checkers/held-account.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import type { Damages } from '../../simulator/cluster/damage.ts'
@@ -194,7 +195,9 @@ class HeldTraffic implements FeatureHooks {
     const { plan, topic, simulation } = this.#cluster
     const { workMs, timeoutMs, outputEvery } = plan.held!
     const living = this.#senders.filter(({ host }) => !host.crashed)
-    const givenMs = Math.max(workMs + 2 * timeoutMs, plan.settings.deliveryTimeoutMs)
+    // Under a produce rate, the client extends the timeout of a transaction, up to the longest one that a node accepts.
+    const timeoutsMs = plan.quotas ? heldLimits.timeoutMs : 2 * timeoutMs
+    const givenMs = Math.max(workMs + timeoutsMs, plan.settings.deliveryTimeoutMs)
     const isBlocked = this.#blockedCalls(living)
     for (const { open } of living)
       for (const call of open)

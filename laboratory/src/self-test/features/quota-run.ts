@@ -157,7 +157,7 @@ class QuotaRun implements FeatureHooks {
     poll()
   }
 
-  /** Changes a random limit. In a plan with Kafka clients, about half of the rates are set through the Kafka door. */
+  /** Changes a random limit. In a plan with Kafka clients, most rates are set through the Kafka door. */
   #change(done: () => void): void {
     const { rate, connections, diskCaps: hasDiskCaps } = this.#plan
     const rates = rateMultiples.map((multiple) => multiple * rate)
