@@ -759,7 +759,7 @@ describe('the console', needs('chromium'), () => {
     const file = join(dev.folder, 'bulk.json')
     const asAdmin = ['--credentials', join(dev.folder, 'ada.json')]
     await dev.run(['user', 'add', 'bulk', '--produce', 'meanwhile', '--out', file, ...asAdmin])
-    const send = () => dev.run(['produce', 'meanwhile', 'x'.repeat(50_000), '--credentials', file])
+    const send = () => dev.run(['produce', 'meanwhile', '--credentials', file], 'x'.repeat(50_000))
     await send()
     await page.getByRole('link', { name: 'Users' }).first().click()
     await shows('bulk', rows('Busiest users').first())
@@ -773,9 +773,9 @@ describe('the console', needs('chromium'), () => {
     await shows('2KiB/s', rows('Quota'))
     await send()
     await shows('produce rate', rows('Current use'))
-    expect((await dev.run(['user', 'top', ...asAdmin])).stdout).toMatch(/^bulk .*\(throttled\)/m)
+    expect(await dev.run(['user', 'top', ...asAdmin])).toMatch(/^bulk .*\(throttled\)/m)
     const described = await dev.run(['user', 'quota', 'bulk', '--max-connections', '5', ...asAdmin])
-    expect(described.stdout).toContain('  --produce-rate 2KiB/s\n  --max-connections 5\n')
+    expect(described).toContain('  --produce-rate 2KiB/s\n  --max-connections 5\n')
   })
 
   test('a user lists timers only with the right consume, and changes them only with produce', async () => {
