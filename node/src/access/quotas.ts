@@ -64,6 +64,11 @@ export class Quotas {
     this.#accountOf(caller)?.[direction].count(bytes)
   }
 
+  /** Returns the bytes that the caller has saved up. That is 0 while it is in debt, and if it has no rate. */
+  savedBytes(caller: QuotaHolder, direction: Direction): number {
+    return this.#accountOf(caller)?.[direction].savedBytes() ?? 0
+  }
+
   /** Returns the time until the caller's debt is paid, or 0 if it has none. */
   delayMs(caller: QuotaHolder, direction: Direction): number {
     return this.#accountOf(caller)?.[direction].delayMs() ?? 0
@@ -204,6 +209,11 @@ class Meter {
     this.count(bytes)
     if (this.#isLimited) this.#balance -= bytes
     return this.#debtMs()
+  }
+
+  savedBytes(): number {
+    if (this.#isLimited) this.#advance()
+    return Math.max(0, this.#balance)
   }
 
   delayMs(): number {

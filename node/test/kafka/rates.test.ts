@@ -267,9 +267,12 @@ test('a node sizes its Fetch responses by the rate, and ends a long poll when th
   for (let count = 0; count < 30; count++) client.produce('orders', batch)
 
   const startMs = rig.cluster.simulation.nowMs
-  for (let offset = 0; offset < 30; offset += 2)
-    expect(client.fetch('orders', [offset])[0]?.values).toHaveLength(2)
-  expect(rig.cluster.simulation.nowMs - startMs).toBeCloseTo(1800, -2)
+  const sizes: number[] = []
+  for (let offset = 0; offset < 30; offset += sizes.at(-1) || 30)
+    sizes.push(client.fetch('orders', [offset])[0]?.values.length ?? 0)
+  // Responses are larger while the user has saved up some of its rate.
+  expect(sizes).toEqual([...Array(5).fill(2), ...Array(20).fill(1)])
+  expect(rig.cluster.simulation.nowMs - startMs).toBeCloseTo(1900, -2)
 
   rig.cluster.pass(500)
   expect(client.fetch('orders', [30], { maxWaitMs: 30_000 })[0]?.values).toEqual([])

@@ -24,8 +24,11 @@ export interface ThrottledFetch {
 
 /** The longest time for which a request waits for its turn. */
 const turnWaitMs = 500
-/** A response holds what the user may read in this time, but always a whole batch. */
-const responseMs = 250
+/**
+ * A response holds what the user has saved up and may read in `ahead`, at most what it may read in `longest`, and always a
+ * whole batch. A consumer that keeps up therefore causes only small bursts, and a distant one still reaches its rate.
+ */
+const responseMs = { ahead: 50, longest: 250 }
 
 export class FetchThrottle {
   readonly #quotas: Quotas
@@ -41,9 +44,8 @@ export class FetchThrottle {
   *serve(fetch: ThrottledFetch): Task<Response> {
     const { caller } = fetch
     const quotas = this.#quotas
-    const bytesMax = Math.floor((quotas.limitOf(caller, 'consumeRate') * responseMs) / 1000)
     if (quotas.allows(caller, 'consume')) {
-      const response = yield* fetch.read(bytesMax, fetch.remainingMs())
+      const response = yield* fetch.read(this.#bytesMax(caller), fetch.remainingMs())
       // If another connection has used up the rate during the read, these records are discarded and read again later.
       if (recordBytes(response) === 0 || quotas.allows(caller, 'consume'))
         return this.#charged(caller, response)
@@ -54,10 +56,16 @@ export class FetchThrottle {
     try {
       if (fetch.remainingMs() <= 0) return this.#empty(caller)
       // The read must not wait for new records, because the user's other connections wait for it.
-      return this.#charged(caller, yield* fetch.read(bytesMax, 0))
+      return this.#charged(caller, yield* fetch.read(this.#bytesMax(caller), 0))
     } finally {
       queue.leave(caller)
     }
+  }
+
+  #bytesMax(caller: Caller): number {
+    const bytesPerMs = this.#quotas.limitOf(caller, 'consumeRate') / 1000
+    const bytes = this.#quotas.savedBytes(caller, 'consume') + bytesPerMs * responseMs.ahead
+    return Math.floor(Math.min(bytes, bytesPerMs * responseMs.longest))
   }
 
   #charged(caller: Caller, response: Response): Response {
