@@ -1,7 +1,13 @@
 // Defines the access table, which holds the users and says whether the cluster is locked. Logins and rights
 // are checked against a node's own copy of it, so they need no quorum.
 
-import type { Grant, Quota, RoleName, Verifier } from '@quorate/protocol/private'
+import {
+  type Grant,
+  groupBy,
+  type Quota,
+  type RoleName,
+  type Verifier,
+} from '@quorate/protocol/private'
 
 export type ScramHash = 'sha256' | 'sha512'
 
@@ -53,9 +59,7 @@ export interface AccessTable {
 
 /** Returns a user's credentials as a rotation sees them, oldest first. The SCRAM verifiers form one group. */
 export function rotationOf(credentials: readonly Credential[]): Credential[][] {
-  const groups = Map.groupBy(credentials, (each) =>
-    each.verifier.kind === 'scram' ? 'scram' : each,
-  )
+  const groups = groupBy(credentials, (each) => (each.verifier.kind === 'scram' ? 'scram' : each))
   return [...groups.values()]
 }
 

@@ -1,7 +1,7 @@
 // Applies the commands that change users, quotas and the lock. It checks what depends on the state. The handler has already
 // checked the form of grants and NKeys, because those rules may change between versions, and applying a command must not.
 
-import { changedQuota, type Grant } from '@quorate/protocol/private'
+import { changedQuota, type Grant, groupBy } from '@quorate/protocol/private'
 import { type Credential, rotationOf, type StoredGrant, type User } from '../access/table.ts'
 import type { AccessState } from './access-state.ts'
 import { alteredUsers } from './altered-users.ts'
@@ -105,7 +105,7 @@ function changedGrants(
   old: readonly StoredGrant[],
   { name, grant, revoke }: SetUser,
 ): StoredGrant[] | string {
-  const grants = Map.groupBy(old, grantText)
+  const grants = groupBy(old, grantText)
   const lacking = revoke.map(grantText).find((text) => !grants.has(text))
   if (lacking !== undefined) {
     const named = [...grants.keys()].slice(0, namedGrantsMax).join(', ')
