@@ -279,8 +279,9 @@ groups:
         annotations:
           summary: The node {{ $labels.instance }} cannot fetch the keys of its OpenID Connect issuer.
           description: >-
-            Logins go on with the keys that the node has, but tokens with a new key fail. The event
-            `oidc.fetch-failed` in the node's log gives the cause.
+            Logins go on with the keys that the node has, but tokens with a new key fail. Run
+            `quorate cluster status` to see which nodes are affected. The event `oidc.fetch-failed` in a node's log
+            gives the cause.
 
       - alert: QuorateUserNearDiskCap
         expr: max by (job, namespace, user) (quorate_user_disk_usage_ratio) >= 0.8

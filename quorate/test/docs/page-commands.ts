@@ -135,7 +135,7 @@ export const elsewhere: readonly Row[] = [
   },
   {
     lines: /^quorate user /,
-    pages: ['docs/operating/monitoring.md'],
+    pages: ['docs/operating/monitoring.md', 'docs/operating/quotas.md'],
     runBy: 'cluster-tests/test/full/process/secure-cluster.test.ts',
   },
   { lines: /^npm install .* node@26$/, notRun: 'it only downloads another copy of Node' },

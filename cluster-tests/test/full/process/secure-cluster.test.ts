@@ -1,4 +1,4 @@
-// Runs the commands of docs/operating/security.md, and the help examples about users, on machines whose addresses are
+// Runs the commands of docs/operating/security.md and quotas.md, and the help examples about users, on machines whose addresses are
 // not loopback. A real Prometheus scrapes that cluster. Only the paths /var/lib/quorate and /etc/prometheus are
 // replaced, and `--yes` is added where a command would ask.
 import { X509Certificate } from 'node:crypto'
@@ -14,6 +14,7 @@ import { testFolder } from '../../support/small-servers.ts'
 
 const security = (words: string): string => block('docs/operating/security.md', words)
 const monitoring = (words: string): string => block('docs/operating/monitoring.md', words)
+const quotas = (words: string): string => block('docs/operating/quotas.md', words)
 const installing = (words: string): string => block('docs/start/installing.md', words)
 
 const linesOf = (page: string, pattern: RegExp): string[] => blocks(page).join('').match(pattern)!
@@ -25,6 +26,7 @@ const examples = linesOf(
 const commands = [
   ...linesOf('docs/operating/security.md', /^quorate (?!cert authority).*/gm),
   ...linesOf('docs/operating/monitoring.md', /^quorate user .*/gm),
+  ...linesOf('docs/operating/quotas.md', /^quorate user .*/gm),
   ...examples,
 ]
 
@@ -165,6 +167,14 @@ async function changeGrants(reader: Reader): Promise<void> {
   expect(described).not.toContain('invoices')
 }
 
+async function setQuotas(reader: Reader): Promise<void> {
+  expect(await reader.example('user top')).toMatch(/^USER +SENDS +READS +CONNECTIONS +DISK$/m)
+  await reader.example('user quota')
+  for (const flag of ['--consume-rate 4MiB/s', '--max-connections 20', '--max-disk 10GiB'])
+    expect(await reader.paste(quotas(flag))).toContain(`  ${flag}`)
+  expect(await reader.paste(quotas('--default'))).toContain('--produce-rate 10MiB/s (default)')
+}
+
 /** Runs curl, and returns the whole response with its headers. */
 function curl({ desk }: Reader, url: string, flags = ''): Promise<string> {
   return desk.succeed(
@@ -260,6 +270,7 @@ test(
 
     await sendFromProgram(reader)
     await changeGrants(reader)
+    await setQuotas(reader)
 
     // This comes before the first refusal, after which the cluster would not lock for five minutes.
     await unlockAndLock(reader)
