@@ -64,7 +64,7 @@ const floods = {
       const { promise, resolve, reject } = Promise.withResolvers<number>()
       connections[loop % connections.length]!.writeBatches(items, (results) => {
         if (results === undefined) reject(new Error('The node has closed a connection.'))
-        else resolve(results[0]?.error === undefined ? recordsIn(batchBytes) : 0)
+        else resolve(results.some(({ error }) => error === undefined) ? recordsIn(batchBytes) : 0)
       })
       return promise
     })

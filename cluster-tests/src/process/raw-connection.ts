@@ -149,13 +149,15 @@ export class RawConnection {
     })
   }
 
-  /** One write request to this node, which must be the leader; no results when it closes first. */
+  /** One write request to this node, which must be the leader; no results when it closes first. A refusal of the whole request gives an empty list. */
   writeBatches(
     items: readonly WriteItem[],
     answer: (results: readonly WriteResult[] | undefined) => void,
   ): void {
     this.ask(writeSubject, encodeWriteRequest(items), (reply) => {
-      answer(reply === undefined ? undefined : decodeWriteReply(reply.payload))
+      if (reply === undefined) answer(undefined)
+      // Only an error has headers.
+      else answer(reply.headers === undefined ? decodeWriteReply(reply.payload) : [])
     })
   }
 

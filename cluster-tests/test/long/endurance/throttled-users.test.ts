@@ -26,7 +26,7 @@ const batch = chunksOf(
 )
 
 test('many slowed users neither exhaust the memory of a node nor fail the sends of another user', {
-  timeout: 300_000,
+  timeout: 120_000,
 }, async ({ annotate }) => {
   const cluster = await startLimitedCluster()
   const connected = async (options: object) => {
@@ -58,7 +58,7 @@ test('many slowed users neither exhaust the memory of a node nor fail the sends 
     const send = (): void =>
       connection.writeBatches([{ topicId, partition: 0, batch }], (results) => {
         if (results === undefined) return
-        if (results[0]?.error === undefined) stored[index]! += 1
+        if (results.some(({ error }) => error === undefined)) stored[index]! += 1
         setTimeout(send, 100)
       })
     for (let count = 0; count < batchesInFlight; count++) send()
