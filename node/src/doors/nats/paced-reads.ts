@@ -203,7 +203,7 @@ export class PacedReads {
 
   readonly #takeTurn = (): void => {
     this.#cancel = undefined
-    const bytes = this.#turnBytes
+    const bytes = Math.max(0, this.#turnBytes - this.#creditBytes)
     if (bytes !== Number.POSITIVE_INFINITY) {
       this.#context.quotas.charge(this.#caller, 'consume', bytes)
       this.#creditBytes += bytes

@@ -3,15 +3,18 @@
 
 import type { Direction } from '../../access/quotas.ts'
 
-/** A wait is reported at once if the client has heard of none for this long, and otherwise with the next sweep. */
-const quietMs = 2000
+/**
+ * A wait is reported at once if the client has heard of none in its direction for this long, and otherwise with the next
+ * sweep. That sweep comes while the client still trusts the last notice, so even a short delivery timeout is spared.
+ */
+const quietMs = 1000
 
 export class QuotaNotices {
   readonly #monotonicMs: () => number
   readonly #tell: (fields: Readonly<Record<string, unknown>>) => void
   /** The directions in which a request has waited since the last notice. */
   readonly #throttled = new Set<Direction>()
-  #toldMs = Number.NEGATIVE_INFINITY
+  readonly #toldMs = { produce: Number.NEGATIVE_INFINITY, consume: Number.NEGATIVE_INFINITY }
   #toldRate = Number.POSITIVE_INFINITY
 
   /** `tell` sends an INFO with these fields, and with those of `rateFields`. */
@@ -31,7 +34,7 @@ export class QuotaNotices {
 
   throttled(direction: Direction): void {
     this.#throttled.add(direction)
-    if (this.#monotonicMs() - this.#toldMs >= quietMs) this.#send()
+    if (this.#monotonicMs() - this.#toldMs[direction] >= quietMs) this.#send()
   }
 
   /** Called about once a second, with the current produce rate. */
@@ -41,7 +44,7 @@ export class QuotaNotices {
   }
 
   #send(): void {
-    this.#toldMs = this.#monotonicMs()
+    for (const direction of this.#throttled) this.#toldMs[direction] = this.#monotonicMs()
     this.#tell({ quorate_throttled: [...this.#throttled] })
     this.#throttled.clear()
   }
