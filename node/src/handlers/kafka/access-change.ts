@@ -37,11 +37,10 @@ export const success: ItemStatus = { errorCode: kafkaErrors.NONE, errorMessage: 
 export function statusOf(outcome: CallResult<unknown>): ItemStatus {
   if ('value' in outcome) return success
   const { error } = outcome
-  const usual = kafkaErrorOf(error, {
-    QUORATE_PERMISSION: 'CLUSTER_AUTHORIZATION_FAILED',
-    QUORATE_NO_LEADER: 'REQUEST_TIMED_OUT',
-    QUORATE_NOT_LEADER: 'REQUEST_TIMED_OUT',
-  })
+  // Kafka's other retriable codes are about partitions, and administration tools do not expect them here.
+  const usual = error.retriable
+    ? kafkaErrors.REQUEST_TIMED_OUT
+    : kafkaErrorOf(error, { QUORATE_PERMISSION: 'CLUSTER_AUTHORIZATION_FAILED' })
   return {
     errorCode: error instanceof KafkaArgumentError ? error.kafkaCode : usual,
     errorMessage: error.message,
