@@ -22,7 +22,7 @@ function node(limits: Partial<UserLimits>) {
     }
   }
   limit(limits)
-  return { ledger, violations, limit, login }
+  return { ledger, clock, violations, limit, login }
 }
 
 test('a request may be answered after its login has expired, but must arrive before', () => {
@@ -45,6 +45,25 @@ test.each([
   login()(60_000, 5_000)
   login()(60_001, 1, 60_000 + afterMs)
   expect(violations).toEqual(expected)
+})
+
+test('a NATS connection may use its prepaid bytes during a debt of others, but no more', () => {
+  const { ledger, clock, violations } = node({ consumeRate: 1_000 })
+  const [other, prepayer] = [false, true].map((prepays) => ({
+    user: 'shop',
+    expiresMs: none,
+    prepays,
+  }))
+  const read = (login = prepayer!, consumeRate = 100): void => {
+    clock.nowMs += 1
+    ledger.arrived(login, 'take')({ produceRate: 0, consumeRate })
+  }
+  read(other, 50_000)
+  read()
+  read()
+  expect(violations).toEqual([])
+  read()
+  expect(violations).toEqual([expect.stringContaining('over its consumeRate')])
 })
 
 test('a debt ends when the rate is lifted', () => {

@@ -3,7 +3,7 @@
 import fc from 'fast-check'
 import type { Plan } from '../../simulator/plan/plan.ts'
 import { tameKafka } from '../../simulator/plan/plan-kafka.ts'
-import { type PlanQuotas, tameQuotas } from '../../simulator/plan/plan-quotas.ts'
+import { type PlanQuotas, shortDeliveryMs, tameQuotas } from '../../simulator/plan/plan-quotas.ts'
 import { calm } from './backup-plans.ts'
 import { overFabric } from './fabric-plans.ts'
 import { at } from './group-plans.ts'
@@ -29,8 +29,6 @@ const usualDurationMs = 12_000
 
 /** One seed in this many has no faults, so that every send must succeed. */
 const undisturbedEvery = 12
-/** This delivery timeout is enough for a cluster without faults, but not for a backlog under a rate. */
-const shortDeliveryMs = 1_500
 
 const sections = fc.record<PlanQuotas>({
   tokenMs: fc.constantFrom(1_500, 3_000, 5_000),

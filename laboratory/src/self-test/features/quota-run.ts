@@ -11,6 +11,7 @@ import {
   type PlanQuotas,
   readerUser,
   serviceUsers,
+  shortDeliveryMs,
   usesCertificate,
 } from '../../simulator/plan/plan-quotas.ts'
 import { checkSendFailures } from '../checkers/send-failures.ts'
@@ -95,6 +96,9 @@ class QuotaRun implements FeatureHooks {
     const { simulation, plan } = this.#cluster
     this.#isRunning = true
     this.#disturbedFromMs = simulation.nowMs + Math.min(...plan.steps.map(({ atMs }) => atMs))
+    // A provoked timeout of a write is a fault too, and a slow disk alone can exceed a very short delivery timeout.
+    const { provoke = 'none', settings } = plan
+    if (provoke !== 'none' || settings.deliveryTimeoutMs < shortDeliveryMs) this.#disturb()
     const { rate } = this.#plan
     this.#insist([['default-quota', { quota: { produceRate: rate, consumeRate: rate } }]], () =>
       this.#changeLater(),

@@ -182,20 +182,39 @@ class RateAccount {
       let debt = 0
       let largest = 0
       const prepayers = new Set(prepayer && [prepayer])
+      const paidFromMs = prepayer ? this.#earliestPaymentMs(prepayer, arrivedMs) : arrivedMs
       for (const earlier of charges.toReversed()) {
-        if (earlier.answeredMs >= arrivedMs) continue
+        if (earlier.answeredMs >= paidFromMs) continue
         used += earlier.bytes
         if (earlier.prepayer !== undefined) {
           prepayers.add(earlier.prepayer)
           largest = Math.max(largest, earlier.bytes)
         }
-        const prepaid = prepayers.size * ((this.#highestRate * prepaidMs) / 1000 + largest)
+        const prepaid = prepayers.size * (this.#prepaidBytes + largest)
         debt = Math.max(debt, Math.floor(used - prepaid - (allowed - earlier.allowedBefore)))
       }
       const position = charges.findLastIndex((each) => each.arrivedMs <= arrivedMs) + 1
       charges.splice(position, 0, { arrivedMs, answeredMs, bytes, allowedBefore, prepayer })
       return debt
     }
+  }
+
+  get #prepaidBytes(): number {
+    return Math.ceil((this.#highestRate * prepaidMs) / 1000)
+  }
+
+  /**
+   * Returns the earliest time at which a connection can have paid for a request that has arrived at `arrivedMs`. A payment
+   * stays valid until the connection has read its bytes, whatever debt other connections cause meanwhile.
+   */
+  #earliestPaymentMs(prepayer: WatchedLogin, arrivedMs: number): number {
+    let bytes = 0
+    for (const earlier of this.#charges.toReversed()) {
+      if (earlier.prepayer !== prepayer || earlier.answeredMs >= arrivedMs) continue
+      bytes += earlier.bytes
+      if (bytes >= this.#prepaidBytes) return earlier.arrivedMs
+    }
+    return Number.NEGATIVE_INFINITY
   }
 
   #allowedAt(nowMs: number): number {

@@ -17,7 +17,7 @@ export const quotaFields = {
   connections: s.between(0, 1),
   /** With 1, the administrator also caps disk space. */
   diskCaps: s.between(0, 1),
-  /** With 1, no send may fail even after a fault. All faults must then be far shorter than the delivery timeout. Defaults to 0. */
+  /** With 1, no send may fail, whatever would excuse it otherwise. All delays must then be far shorter than the delivery timeout. Defaults to 0. */
   briefFaults: s.optional(s.between(0, 1)),
 }
 
@@ -33,6 +33,9 @@ export const tameQuotas: PlanQuotas = {
   connections: 0,
   diskCaps: 0,
 }
+
+/** This delivery timeout is enough for a cluster without faults, but not for a backlog under a rate. */
+export const shortDeliveryMs = 1_500
 
 /** The users of the clients that send and consume. Several clients may share one. */
 export const serviceUsers = ['service-1', 'service-2'] as const
