@@ -37,6 +37,7 @@ const quotaBytesPerSecond = 1024 * 1024
 const otherSendsPerSecond = 200
 /** A flood runs this long before it is measured, so that the burst which an idle user has saved up does not count. */
 const leadInSeconds = 2
+const unlimitedRoundsMax = 6
 
 const cases: readonly FloodCase[] = [
   { title: '`send()`', kind: 'send', topic: 'flooded' },
@@ -54,16 +55,22 @@ export async function quotas({ seconds, rounds }: QuotasOptions): Promise<Benchm
   await nodes.setLocked(true)
   await using client = await nodes.connect()
   const measure = latencyOf(client, seconds)
-  await measure()
   const results = cases.map((): FloodRound[] => [])
-  for (let round = 0; round < rounds; round++) {
-    process.stderr.write(`round ${round + 1}\n`)
+  const runRound = async (round: number, isUnlimited: boolean): Promise<void> => {
+    process.stderr.write(round === 0 ? 'warm-up\n' : `round ${round}\n`)
     for (const [index, each] of cases.entries()) {
+      if ((each.isUnlimited === true) !== isUnlimited) continue
       const before = round % 2 === 0 ? await measure() : undefined
       const during = await flood(nodes, each, `flood-${round}-${index}`, measure)
-      results[index]!.push({ ...during, alone: before ?? (await measure()) })
+      const alone = before ?? (await measure())
+      // In the first round, the nodes still compile the code of each door.
+      if (round > 0) results[index]!.push({ ...during, alone })
     }
   }
+  for (let round = 0; round <= rounds; round++) await runRound(round, false)
+  // A flood without a quota comes last, because the nodes keep working on its data after it has ended.
+  for (let round = 1; round <= Math.min(rounds, unlimitedRoundsMax); round++)
+    await runRound(round, true)
   const raw = Object.fromEntries(cases.map(({ title }, index) => [title, results[index]]))
   return { tables: [table(results)], raw }
 }
