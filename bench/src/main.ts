@@ -26,7 +26,7 @@ const usage = `npm run bench -- WHAT [options]
                 timers, takeover, large-cluster or limit
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and cost, and 1 for growth)
   --rounds N    of cost and python (default 3), of growth (default 1), of peers and kafka (default 5),
-                of backup (default 6), and of quotas (default 15)
+                of backup (default 6), and of quotas (default 9)
   --minutes N   of steady (default 10) and security (default 4)
   --records N   of delay and timers (default 1000000), of python (default 10000), and of kafka (default 200000)
   --nodes N, --partitions N
@@ -147,7 +147,7 @@ function runLengthOf(
   values: Values,
 ): Record<'seconds' | 'rounds' | 'minutes', number> {
   const givenRounds =
-    values.rounds ?? { peers: '5', kafka: '5', growth: '1', backup: '6', quotas: '15' }[what] ?? '3'
+    values.rounds ?? { peers: '5', kafka: '5', growth: '1', backup: '6', quotas: '9' }[what] ?? '3'
   const givenSeconds =
     values.seconds ?? { security: '0.2', peers: '2', cost: '2', growth: '1' }[what] ?? '5'
   const givenMinutes = values.minutes ?? (what === 'security' ? '4' : '10')

@@ -61,7 +61,7 @@ export async function quotas({ seconds, rounds }: QuotasOptions): Promise<Benchm
     for (const [index, each] of cases.entries()) {
       if ((each.isUnlimited === true) !== isUnlimited) continue
       const before = round % 2 === 0 ? await measure() : undefined
-      const during = await flood(nodes, each, `flood-${round}-${index}`, measure)
+      const during = await floodAtOneLeader(nodes, each, `flood-${round}-${index}`, measure)
       const alone = before ?? (await measure())
       // In the first round, the nodes still compile the code of each door.
       if (round > 0) results[index]!.push({ ...during, alone })
@@ -93,6 +93,25 @@ function latencyOf(client: Client, seconds: number): () => Promise<Percentiles> 
   const value = new Uint8Array(1024)
   return () =>
     sendAtRate({ send: () => producer.send(target, value) }, otherSendsPerSecond, seconds)
+}
+
+/** Repeats a flood once if its partition's leader has changed meanwhile, because some floods do not follow the leader. */
+async function floodAtOneLeader(
+  nodes: SecuredCluster,
+  each: FloodCase,
+  user: string,
+  measure: () => Promise<Percentiles>,
+): Promise<Omit<FloodRound, 'alone'>> {
+  const termOf = async (): Promise<number> =>
+    (await nodes.admin.describeTopic(each.topic)).partitionStates[0]!.term
+  const term = await termOf()
+  const first = flood(nodes, each, user, measure)
+  await Promise.allSettled([first])
+  if ((await termOf()) === term) return first
+  process.stderr.write(
+    `The leader has changed during the flood '${each.kind}', which is repeated.\n`,
+  )
+  return flood(nodes, each, `${user}-again`, measure)
 }
 
 /** Runs one flood as a new user, and measures the other user's latency meanwhile. */
