@@ -41,6 +41,7 @@ const usage = `npm run bench -- WHAT [options]
   --parts A,B   peers: any of latency, load, drain and kill (default all)
                 kafka: any of records and transactions (default all)
                 cost: any of 200, 1000, load and drain (default all)
+                quotas: any of send, batches, http, kafka-send, consume and kafka-consume (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
                 backup: any of load, continuous, ages, shared-cores, interleaved, baseline and size (default all)
   --warm-up N   peers and cost: seconds of the workload that end each warm-up (default 10)
@@ -102,7 +103,7 @@ async function main(): Promise<number> {
   const benchmarks: Readonly<Record<string, () => Promise<BenchmarkResult>>> = {
     limit: () => limit(seconds, dataFolder),
     security: () => security({ minutes, seconds, checkout: values.checkout?.[0] }),
-    quotas: () => quotas(options),
+    quotas: () => quotas({ ...options, parts: values.parts?.split(',') }),
     'large-cluster': async () =>
       largeCluster({ nodes: Number(values.nodes), partitions: Number(values.partitions) }),
     delay: () => delay(records(1_000_000)),

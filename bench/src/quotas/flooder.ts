@@ -1,6 +1,8 @@
 // A program that sends or reads as fast as it can, until it is killed. It runs in a process of its own, so that it does
 // not delay the event loop of the client whose latency is measured. It answers each message of its parent with the bytes
 // of the values that have been acknowledged or received so far.
+import { once } from 'node:events'
+import { type IncomingMessage, request } from 'node:http'
 import { Consumer, Producer } from '@platformatic/kafka'
 import { type Client, connect, topic } from '@quorate/client'
 import { RawConnection } from '@quorate/cluster-tests'
@@ -70,17 +72,18 @@ const floods = {
     })
   },
 
+  /** Uses node:http, because `fetch` would take a tenth of a core from the nodes, which share the machine with it. */
   http({ http, token, topic: name }) {
     const records = Array.from({ length: 16 }, () => ({ value: value.toString() }))
-    const request = {
-      method: 'POST',
-      headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json' },
-      body: JSON.stringify({ records }),
-    }
+    const body = Buffer.from(JSON.stringify({ records }))
+    const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
+    const url = `http://${http}/api/v1/topics/${name}/records/batch`
     return loops(32, async () => {
-      const response = await fetch(`http://${http}/api/v1/topics/${name}/records/batch`, request)
-      const text = await response.text()
-      if (!response.ok) throw new Error(`The node has answered ${response.status}: ${text}`)
+      const sent = request(url, { method: 'POST', headers }).end(body)
+      const [response] = (await once(sent, 'response')) as [IncomingMessage]
+      await once(response.resume(), 'end')
+      if (response.statusCode !== 200)
+        throw new Error(`The node has answered ${response.statusCode}.`)
       return records.length
     })
   },

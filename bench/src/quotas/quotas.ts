@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, topic } from '@quorate/client'
 import { waitUntil } from '@quorate/cluster-tests'
 import { callOperation, type Grant } from '@quorate/protocol/private'
+import { chosen } from '../chosen.ts'
 import { sendAtRate } from '../peers/workload.ts'
 import type { BenchmarkResult, ReportTable } from '../report.ts'
 import { SecuredCluster, topicName } from '../security/secured-cluster.ts'
@@ -17,6 +18,8 @@ export interface QuotasOptions {
   /** The duration of one measurement of the latency. */
   readonly seconds: number
   readonly rounds: number
+  /** The kinds of flood to run. The default is all. */
+  readonly parts?: readonly string[] | undefined
 }
 
 interface FloodCase {
@@ -39,7 +42,7 @@ const otherSendsPerSecond = 200
 const leadInSeconds = 2
 const unlimitedRoundsMax = 6
 
-const cases: readonly FloodCase[] = [
+const allCases: readonly FloodCase[] = [
   { title: '`send()`', kind: 'send', topic: 'flooded' },
   { title: 'Batches on 16 connections', kind: 'batches', topic: 'flooded' },
   { title: 'HTTP on 32 connections', kind: 'http', topic: 'flooded' },
@@ -49,7 +52,9 @@ const cases: readonly FloodCase[] = [
   { title: 'Batches without a quota', kind: 'batches', topic: 'flooded', isUnlimited: true },
 ]
 
-export async function quotas({ seconds, rounds }: QuotasOptions): Promise<BenchmarkResult> {
+export async function quotas({ seconds, rounds, parts }: QuotasOptions): Promise<BenchmarkResult> {
+  const kinds = chosen('flood', [...new Set(allCases.map(({ kind }) => kind))], parts)
+  const cases = allCases.filter(({ kind }) => kinds.includes(kind))
   await using nodes = await SecuredCluster.start({ tls: false, kafka: true })
   await createTopics(nodes, seconds)
   await nodes.setLocked(true)
@@ -72,7 +77,7 @@ export async function quotas({ seconds, rounds }: QuotasOptions): Promise<Benchm
   for (let round = 1; round <= Math.min(rounds, unlimitedRoundsMax); round++)
     await runRound(round, true)
   const raw = Object.fromEntries(cases.map(({ title }, index) => [title, results[index]]))
-  return { tables: [table(results)], raw }
+  return { tables: [table(cases, results)], raw }
 }
 
 /** A quota holds on each node, so both topics have one partition. The backlog lasts for twice the quota. */
@@ -166,7 +171,10 @@ async function untilQuiet({ admin }: SecuredCluster, name: string): Promise<void
   }
 }
 
-function table(results: readonly (readonly FloodRound[])[]): ReportTable {
+function table(
+  cases: readonly FloodCase[],
+  results: readonly (readonly FloodRound[])[],
+): ReportTable {
   const rows = cases.map(({ title }, index) => {
     const rounds = results[index]!
     const shares = rounds.map(({ bytesPerSecond }) => bytesPerSecond / quotaBytesPerSecond)
