@@ -155,7 +155,7 @@ async function unlockAndLock(reader: Reader): Promise<void> {
   )
 }
 
-async function changeGrants(reader: Reader): Promise<void> {
+async function changeGrantsAndQuotas(reader: Reader): Promise<void> {
   const explain = security('acl explain')
   const [question, answer] = explain.split('\n# ') as [string, string]
   expect(await reader.paste(question, '|| [ $? = 1 ]')).toBe(answer)
@@ -165,9 +165,7 @@ async function changeGrants(reader: Reader): Promise<void> {
   const described = await reader.example('user describe')
   expect(described).toContain('orders')
   expect(described).not.toContain('invoices')
-}
 
-async function setQuotas(reader: Reader): Promise<void> {
   expect(await reader.example('user top')).toMatch(/^USER +SENDS +READS +CONNECTIONS +DISK$/m)
   await reader.example('user quota')
   for (const flag of ['--consume-rate 4MiB/s', '--max-connections 20', '--max-disk 10GiB'])
@@ -269,8 +267,7 @@ test(
     await first.succeed(reader.take(security('cert issue')))
 
     await sendFromProgram(reader)
-    await changeGrants(reader)
-    await setQuotas(reader)
+    await changeGrantsAndQuotas(reader)
 
     // This comes before the first refusal, after which the cluster would not lock for five minutes.
     await unlockAndLock(reader)
