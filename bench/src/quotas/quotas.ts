@@ -68,7 +68,7 @@ export async function quotas({ seconds, rounds, parts }: QuotasOptions): Promise
       const before = round % 2 === 0 ? await measure() : undefined
       const during = await floodAtOneLeader(nodes, each, `flood-${round}-${index}`, measure)
       const alone = before ?? (await measure())
-      // In the first round, the nodes still compile the code of each door.
+      // Round 0 is a warm-up, in which V8 optimizes the nodes' code for each protocol, so its result is discarded.
       if (round > 0) results[index]!.push({ ...during, alone })
     }
   }
@@ -100,7 +100,7 @@ function latencyOf(client: Client, seconds: number): () => Promise<Percentiles> 
     sendAtRate({ send: () => producer.send(target, value) }, otherSendsPerSecond, seconds)
 }
 
-/** Repeats a flood once if its partition's leader has changed meanwhile, because some floods do not follow the leader. */
+/** Runs a flood, and repeats it once if the partition's leader changes during it. Some floods send to one fixed node. */
 async function floodAtOneLeader(
   nodes: SecuredCluster,
   each: FloodCase,

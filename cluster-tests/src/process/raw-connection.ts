@@ -149,7 +149,10 @@ export class RawConnection {
     })
   }
 
-  /** One write request to this node, which must be the leader; no results when it closes first. A refusal of the whole request gives an empty list. */
+  /**
+   * Sends one write request to this node, which must be the leader. `answer` gets an empty list if the node refuses the whole
+   * request, and undefined if the connection closes first.
+   */
   writeBatches(
     items: readonly WriteItem[],
     answer: (results: readonly WriteResult[] | undefined) => void,

@@ -64,7 +64,7 @@ export class Quotas {
     this.#accountOf(caller)?.[direction].count(bytes)
   }
 
-  /** Returns the bytes that the caller has saved up. That is 0 while it is in debt, and if it has no rate. */
+  /** Returns the bytes that are left in the caller's token bucket. That is 0 if the bucket is empty or the caller has no rate. */
   savedBytes(caller: QuotaHolder, direction: Direction): number {
     return this.#accountOf(caller)?.[direction].savedBytes() ?? 0
   }

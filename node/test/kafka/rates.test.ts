@@ -270,7 +270,7 @@ test('a node sizes its Fetch responses by the rate, and ends a long poll when th
   const sizes: number[] = []
   for (let offset = 0; offset < 30; offset += sizes.at(-1) || 30)
     sizes.push(client.fetch('orders', [offset])[0]?.values.length ?? 0)
-  // Responses are larger while the user has saved up some of its rate.
+  // The first responses are larger, because the user's token bucket is still full.
   expect(sizes).toEqual([...Array(5).fill(2), ...Array(20).fill(1)])
   expect(rig.cluster.simulation.nowMs - startMs).toBeCloseTo(1900, -2)
 

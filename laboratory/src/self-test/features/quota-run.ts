@@ -96,7 +96,8 @@ class QuotaRun implements FeatureHooks {
     const { simulation, plan } = this.#cluster
     this.#isRunning = true
     this.#disturbedFromMs = simulation.nowMs + Math.min(...plan.steps.map(({ atMs }) => atMs))
-    // A provoked timeout of a write is a fault too, and a slow disk alone can exceed a very short delivery timeout.
+    // In these plans, a send can time out without any fault or quota. The field `provoke` makes writes time out early, and
+    // a slow disk can take longer than a very short delivery timeout.
     const { provoke = 'none', settings } = plan
     if (provoke !== 'none' || settings.deliveryTimeoutMs < shortDeliveryMs) this.#disturb()
     const { rate } = this.#plan

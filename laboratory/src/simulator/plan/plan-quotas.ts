@@ -17,7 +17,7 @@ export const quotaFields = {
   connections: s.between(0, 1),
   /** With 1, the administrator also caps disk space. */
   diskCaps: s.between(0, 1),
-  /** With 1, no send may fail, whatever would excuse it otherwise. All delays must then be far shorter than the delivery timeout. Defaults to 0. */
+  /** With 1, every failed send is a violation, even after a fault. Use it only if all faults are far shorter than the delivery timeout. Defaults to 0. */
   briefFaults: s.optional(s.between(0, 1)),
 }
 
@@ -34,7 +34,7 @@ export const tameQuotas: PlanQuotas = {
   diskCaps: 0,
 }
 
-/** This delivery timeout is enough for a cluster without faults, but not for a backlog under a rate. */
+/** A delivery timeout that a cluster without faults always meets. A throttled producer's records wait longer, and must still not time out. */
 export const shortDeliveryMs = 1_500
 
 /** The users of the clients that send and consume. Several clients may share one. */

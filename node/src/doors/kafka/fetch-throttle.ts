@@ -25,8 +25,9 @@ export interface ThrottledFetch {
 /** The longest time for which a request waits for its turn. */
 const turnWaitMs = 500
 /**
- * A response holds what the user has saved up and may read in `ahead`, at most what it may read in `longest`, and always a
- * whole batch. A consumer that keeps up therefore causes only small bursts, and a distant one still reaches its rate.
+ * Limits the size of a Fetch response, in milliseconds of the user's rate. A response may hold the bytes in the user's token
+ * bucket plus `ahead`, but no more than `longest`. It always holds at least one batch. A consumer that fetches often therefore
+ * gets small responses, and one with a long round trip gets larger ones, so that it still reaches its rate.
  */
 const responseMs = { ahead: 50, longest: 250 }
 

@@ -4,8 +4,8 @@
 import type { Direction } from '../../access/quotas.ts'
 
 /**
- * A wait is reported at once if the client has heard of none in its direction for this long, and otherwise with the next
- * sweep. That sweep comes while the client still trusts the last notice, so even a short delivery timeout is spared.
+ * The node tells a client at once that its sends or reads are throttled, unless it has said so within this time. The next
+ * periodic sweep then tells it. The client pauses its delivery timeout for 2.5 s after each notice, which covers that delay.
  */
 const quietMs = 1000
 
