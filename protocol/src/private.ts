@@ -368,6 +368,7 @@ export type {
   KafkaSync,
   KafkaSyncReply,
 } from './kafka/kafka-group-operations.ts'
+export { limitTexts } from './operations/changes.ts'
 export { allowsLargeRecords, kafkaBatchLimit, nativeBatchLimit } from './options/batch-limits.ts'
 export { parseQuotaLimit, quotaLimitText, quotaOptions } from './options/quota-options.ts'
 export {

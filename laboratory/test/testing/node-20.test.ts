@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 const sources = join(import.meta.dirname, '../../..')
 /** The folders and files that only a real node or the command line runs. */
 const onBrokerNode =
-  /^(node\/src\/(doors\/http|access\/issuer)|laboratory\/src\/self-test\/(processes|runs))\/|^backup\/src\/bucket\/s3-/
+  /^(node\/src\/doors\/http|laboratory\/src\/self-test\/(processes|runs))\/|^backup\/src\/bucket\/s3-|^node\/src\/access\/issuer\/[\w-]+\.io\.ts$/
 const newerFunctions = /\b(Map|Object)\.groupBy\b|\bPromise\.withResolvers\b/
 
 test('the code that a test cluster runs uses no function of ES2024 that Node 20 lacks', () => {

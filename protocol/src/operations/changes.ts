@@ -53,6 +53,7 @@ function credentialText(verifier: Verifier): string {
   return verifier.kind === 'oidc' ? `oidc ${verifier.claim}=${verifier.value}` : verifier.kind
 }
 
-function limitTexts(change: QuotaChange = {}): string[] {
+/** Describes each limit that a change of a quota sets or removes. */
+export function limitTexts(change: QuotaChange = {}): string[] {
   return Object.entries(change).map(([name, limit]) => `${name} ${limit}`)
 }

@@ -3,7 +3,7 @@
 // really changes, such as the grants that a filter has matched. A request is applied as a whole or not at all.
 
 import { QuorateError } from '@quorate/protocol'
-import { invalid, type QuotaChange } from '@quorate/protocol/private'
+import { invalid, limitTexts } from '@quorate/protocol/private'
 import type { AccessTable, StoredGrant } from '../../access/table.ts'
 import { scramMechanisms } from '../../access/verifiers.ts'
 import { KafkaArgumentError, kafkaErrorOf, kafkaErrors } from '../../api/kafka-errors.ts'
@@ -134,8 +134,4 @@ function stepText(step: UserAlteration): string {
     ...setScram.map(({ hash }) => `set ${scramMechanisms[hash]}`),
     ...limitTexts(step.quota),
   ].join(', ')
-}
-
-function limitTexts(change: QuotaChange = {}): string[] {
-  return Object.entries(change).map(([name, limit]) => `${name} ${limit}`)
 }
