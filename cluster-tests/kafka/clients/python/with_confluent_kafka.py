@@ -72,9 +72,7 @@ def round_trip():
     producer = Producer({**settings, "throttle_cb": report_throttle("produce")})
     for line in sys.stdin:
         unread.add(line.strip())
-        producer.produce(
-            topic, key=line.strip(), value="x" * 10_000, callback=report_key
-        )
+        producer.produce(topic, key=line.strip(), value="x" * 10_000, callback=report_key)
         producer.poll(0)
     producer.flush()
     group = {"group.id": topic, "auto.offset.reset": "earliest"}
