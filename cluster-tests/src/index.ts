@@ -19,6 +19,7 @@ export {
   startKafka,
 } from './kafka/apache-kafka.ts'
 export { memoryArguments, memoryInUse } from './process/node-usage.ts'
+export { ownerOptions } from './process/owner-options.ts'
 export { pythonCommand, pythonPackage } from './process/python.ts'
 export { RawConnection, type RawLogin } from './process/raw-connection.ts'
 export { areS3ServersInstalled, type S3Server, startS3Server } from './process/s3-server.ts'

@@ -3,17 +3,21 @@
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Client, type ConnectOptions, connect, topic } from '@quorate/client'
-import { type LocalNode, PlannedCluster, quorate, type RawLogin } from '@quorate/cluster-tests'
+import { type Client, connect, topic } from '@quorate/client'
+import {
+  type LocalNode,
+  ownerOptions,
+  PlannedCluster,
+  quorate,
+  type RawLogin,
+} from '@quorate/cluster-tests'
 import type { PlannedOptions } from '@quorate/laboratory/self-test/processes/planned-cluster'
-import { ownerLogin } from '@quorate/node/access/owner'
 import { tokenVerifier } from '@quorate/node/access/verifiers'
 import { QuorateError } from '@quorate/protocol'
 import {
   callOperation,
   type Grant,
   ownerName,
-  secretLogin,
   type UserSetRequest,
 } from '@quorate/protocol/private'
 import { smallRetention } from '../write-load.ts'
@@ -66,9 +70,7 @@ export class SecuredCluster implements AsyncDisposable {
       await client.admin.createTopic(topicName, { partitions, replicas: 3, ...smallRetention })
       await client.admin.createTopic(forbiddenTopic, { partitions: 1, replicas: 3 })
       await client.close()
-      const { secret } = JSON.parse(readFileSync(cluster.planFile, 'utf8'))
-      const login = { [secretLogin]: ownerLogin([secret], randomHex, false) } as ConnectOptions
-      return new SecuredCluster(cluster, ca, await connect(cluster.servers, login))
+      return new SecuredCluster(cluster, ca, await connect(cluster.servers, ownerOptions(cluster)))
     } catch (error) {
       await cluster.stop()
       throw error

@@ -1,12 +1,11 @@
 // A producer floods three real nodes at full speed, and its disk quota stops it close to the cap.
 import { randomBytes } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { type Client, type ConnectOptions, connect, topic } from '@quorate/client'
-import { ownerLogin } from '@quorate/node/access/owner'
 import { tokenVerifier } from '@quorate/node/access/verifiers'
-import { callOperation, secretLogin } from '@quorate/protocol/private'
+import { callOperation } from '@quorate/protocol/private'
 import { PlannedCluster } from 'quorate/laboratory'
 import { expect, onTestFinished, test } from 'vitest'
+import { ownerOptions } from '../../src/index.ts'
 import { stoppedAfterwards } from '../process/support.ts'
 
 const mib = 2 ** 20
@@ -27,13 +26,12 @@ test('a flood exceeds its cap by at most a tenth, and goes on when its topic is 
   timeout: 300_000,
 }, async ({ annotate }) => {
   const cluster = stoppedAfterwards(await PlannedCluster.start())
-  const connected = async (options: object): Promise<Client> => {
-    const client = await connect(cluster.servers, options as ConnectOptions)
+  const connected = async (options: ConnectOptions): Promise<Client> => {
+    const client = await connect(cluster.servers, options)
     onTestFinished(() => client.close())
     return client
   }
-  const { secret } = JSON.parse(readFileSync(cluster.planFile, 'utf8'))
-  const { admin } = await connected({ [secretLogin]: ownerLogin([secret], randomHex, false) })
+  const { admin } = await connected(ownerOptions(cluster))
   const token = randomHex()
   const grant = [{ right: 'produce', on: 'flood-*' } as const]
   const user = { name: 'flooder', create: true, credential: tokenVerifier(token), grant }

@@ -1,14 +1,12 @@
 // Hundreds of users flood nodes of 1 GiB while the default quota slows each of them. Together they have more bytes in
 // flight than a node has memory.
 import { randomBytes } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { type ConnectOptions, connect, topic } from '@quorate/client'
-import { ownerLogin } from '@quorate/node/access/owner'
 import { tokenVerifier } from '@quorate/node/access/verifiers'
 import { chunksOf, encodeBatch } from '@quorate/protocol'
-import { callOperation, secretLogin, type UserSetRequest } from '@quorate/protocol/private'
+import { callOperation, type UserSetRequest } from '@quorate/protocol/private'
 import { expect, onTestFinished, test } from 'vitest'
-import { RawConnection } from '../../../src/index.ts'
+import { ownerOptions, RawConnection } from '../../../src/index.ts'
 import {
   mib,
   nodeLimitBytes,
@@ -19,7 +17,6 @@ import {
 const flooders = 400
 const batchesInFlight = 32
 const produceRate = 16 * 1024
-const randomHex = (): string => randomBytes(32).toString('hex')
 const record = { key: null, value: randomBytes(128 * 1024), headers: [], timestampMs: 0 }
 const batch = chunksOf(
   encodeBatch([record], { producerId: -1, producerEpoch: -1, baseSequence: -1 }),
@@ -29,13 +26,12 @@ test('many slowed users neither exhaust the memory of a node nor fail the sends 
   timeout: 120_000,
 }, async ({ annotate }) => {
   const cluster = await startLimitedCluster()
-  const connected = async (options: object) => {
-    const client = await connect(cluster.servers, options as ConnectOptions)
+  const connected = async (options: ConnectOptions) => {
+    const client = await connect(cluster.servers, options)
     onTestFinished(() => client.close())
     return client
   }
-  const { secret } = JSON.parse(readFileSync(cluster.planFile, 'utf8'))
-  const { admin } = await connected({ [secretLogin]: ownerLogin([secret], randomHex, false) })
+  const { admin } = await connected(ownerOptions(cluster))
   const addUser = async (name: string, more: Partial<UserSetRequest> = {}) => {
     const grant = [{ right: 'produce', on: 'flood' } as const]
     const body = { name, create: true, credential: tokenVerifier(name), grant, ...more }
