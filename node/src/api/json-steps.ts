@@ -161,10 +161,7 @@ class Parser {
 
   #readString(): string {
     const [text, from] = [this.#text, this.#at]
-    let at = from + 1
-    while (at < text.length && text.charCodeAt(at) !== quote)
-      at += text.charCodeAt(at) === backslash ? 2 : 1
-    this.#at = at + 1
+    this.#at = closingQuoteOf(text, from) + 1
     try {
       return JSON.parse(text.slice(from, this.#at))
     } catch {
@@ -179,6 +176,17 @@ class Parser {
     this.#at = pattern.lastIndex
     return this.#text.slice(from, this.#at)
   }
+}
+
+/** Returns the position of the quote that ends the string which begins at `from`, or one beyond the text if there is none. */
+function closingQuoteOf(text: string, from: number): number {
+  // Most strings have no escaped quote, and `indexOf` finds their end many times faster than the loop does.
+  const first = text.indexOf('"', from + 1)
+  if (first !== -1 && text.charCodeAt(first - 1) !== backslash) return first
+  let at = from + 1
+  while (at < text.length && text.charCodeAt(at) !== quote)
+    at += text.charCodeAt(at) === backslash ? 2 : 1
+  return at
 }
 
 /** If a name is repeated, the last member counts, as it does for `JSON.parse`. */

@@ -194,12 +194,11 @@ export class Exchange {
       }
       const finish = (): void => {
         this.#socket.expectBody(0)
+        unwatch()
         resolve(joinChunks({ pieces: pieces.splice(0), byteLength }))
       }
-      this.whenClosed(() => {
-        load.bodyBytes.release(login, byteLength)
-        refuse(closedError())
-      })
+      this.whenClosed(() => load.bodyBytes.release(login, byteLength))
+      const unwatch = this.whenClosed(() => refuse(closedError()))
       incoming.on('data', take).once('end', finish)
     })
   }

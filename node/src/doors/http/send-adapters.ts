@@ -245,11 +245,12 @@ function* recordOf(fields: unknown, key: string | undefined): Steps<SendRecord> 
     throw invalid('give either the header Idempotency-Key or the field idempotencyKey')
   }
   const value = isJson ? String(fields['valueJson']) : given.value
+  const hasHeaders = 'headers' in given || 'headersBase64' in given
   return {
     key: bytesOf('key', given.key, given.keyBase64),
     // The partition of a record that was read belongs to its old topic.
     partition: wasRead ? undefined : given.partition,
-    headers: yield* headersOf(fields, wasRead),
+    headers: hasHeaders ? yield* headersOf(fields, wasRead) : [],
     value: isTombstone ? null : chunksOf(bytesOf('value', value, given.valueBase64) as Uint8Array),
     delay: given.delay,
     ttl: given.ttl,
