@@ -14,6 +14,7 @@ import {
   shortDeliveryMs,
   usesCertificate,
 } from '../../simulator/plan/plan-quotas.ts'
+import { sitesOf } from '../../simulator/plan/probe-table.ts'
 import { checkSendFailures } from '../checkers/send-failures.ts'
 import { SimulatedKafkaClient } from '../clients/kafka/client.ts'
 import { alterRate } from '../clients/kafka/quota-admin.ts'
@@ -96,10 +97,10 @@ class QuotaRun implements FeatureHooks {
     const { simulation, plan } = this.#cluster
     this.#isRunning = true
     this.#disturbedFromMs = simulation.nowMs + Math.min(...plan.steps.map(({ atMs }) => atMs))
-    // In these plans, a send can time out without any fault or quota. The field `provoke` makes writes time out early, and
-    // a slow disk can take longer than a very short delivery timeout.
-    const { provoke = 'none', settings } = plan
-    if (provoke !== 'none' || settings.deliveryTimeoutMs < shortDeliveryMs) this.#disturb()
+    // In these plans, a send can time out without any fault or quota. A probe makes writes time out early, or a slow
+    // disk can take longer than a very short delivery timeout.
+    const timesOutEarly = sitesOf(plan).includes('client.write-timeout-early')
+    if (timesOutEarly || plan.settings.deliveryTimeoutMs < shortDeliveryMs) this.#disturb()
     const { rate } = this.#plan
     this.#insist([['default-quota', { quota: { produceRate: rate, consumeRate: rate } }]], () =>
       this.#changeLater(),
