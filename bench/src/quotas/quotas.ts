@@ -68,6 +68,8 @@ export async function quotas({ seconds, rounds, parts }: QuotasOptions): Promise
       const before = round % 2 === 0 ? await measure() : undefined
       const during = await floodAtOneLeader(nodes, each, `flood-${round}-${index}`, measure)
       const alone = before ?? (await measure())
+      const [from, to] = [alone, during.flooded].map(({ p99Ms }) => rounded(p99Ms, 1))
+      process.stderr.write(`  ${each.title}: p99 is ${from} ms alone and ${to} ms with the flood\n`)
       // Round 0 is a warm-up, in which V8 optimizes the nodes' code for each protocol, so its result is discarded.
       if (round > 0) results[index]!.push({ ...during, alone })
     }
