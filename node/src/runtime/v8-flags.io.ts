@@ -9,6 +9,7 @@ import { PerformanceObserver, performance } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { nativeBytes } from '../observe/memory-meter.io.ts'
 import type { MemoryMeter } from '../observe/memory-meter.ts'
+import { lowerHelperPriority } from './helper-priority.io.ts'
 
 const mib = 1024 * 1024
 
@@ -34,6 +35,9 @@ const flags = [
   '--no-maglev --invocation-count-for-turbofan=400',
   // Optimized code is discarded when the last object of a shape that it uses is gone, for example between two groups.
   '--retain-maps-for-n-gc=100',
+  // V8 takes a node under light load for idle, and shrinks its heap 8 seconds after a full collection. That ignores the
+  // flag above, so hundreds of functions must be compiled again. It now waits for five minutes without a full collection.
+  '--memory-reducer-delay-ms=300000',
 ] as const
 
 /**
@@ -87,7 +91,10 @@ const measuredVersion = /^26\./
 export function setV8Flags(meter: MemoryMeter, processBytes: number): void {
   if (!measuredVersion.test(process.versions.node)) return
   for (const flag of flags) setFlagsFromString(flag)
-  if (availableParallelism() < ampleCores) setFlagsFromString(oneHelperFlag)
+  if (availableParallelism() < ampleCores) {
+    setFlagsFromString(oneHelperFlag)
+    lowerHelperPriority()
+  }
   updateAfterCollections('--heap-growing-percent', () => heapGrowingPercent(meter, processBytes))
   collectWhenIdle(meter)
   const options = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')

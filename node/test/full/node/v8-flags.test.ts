@@ -88,3 +88,22 @@ test('after writes have queued up, later ones are still allocated in the young g
   }
   expect([isYoung(false), isYoung(true)]).toEqual(['false', 'true'])
 })
+
+/** Grows the heap until V8 has collected it, and then does nothing for longer than V8 waits by default to shrink it. */
+const restingScript = (setsFlags: boolean) => `
+  import { setV8Flags } from '${source}'
+  import { ProcessMemoryMeter } from '${meter}'
+  if (${setsFlags}) setV8Flags(new ProcessMemoryMeter(), 2 ** 30)
+  globalThis.kept = Array.from({ length: 3_000_000 }, (_unused, number) => ({ number }))
+  setTimeout(() => {}, 40_000)
+`
+
+test('a short rest does not start the collection that discards optimized code', {
+  timeout: 90_000,
+}, async () => {
+  const shrinks = async (setsFlags: boolean) => {
+    const args = ['--trace-gc', '--input-type=module', '-e', restingScript(setsFlags)]
+    return (await promisify(execFile)(process.execPath, args)).stdout.includes('(reduce)')
+  }
+  expect(await Promise.all([shrinks(false), shrinks(true)])).toEqual([true, false])
+})
