@@ -95,14 +95,16 @@ const restingScript = (setsFlags: boolean) => `
   import { ProcessMemoryMeter } from '${meter}'
   if (${setsFlags}) setV8Flags(new ProcessMemoryMeter(), 2 ** 30)
   globalThis.kept = Array.from({ length: 3_000_000 }, (_unused, number) => ({ number }))
-  setTimeout(() => {}, 40_000)
+  setTimeout(() => {}, 30_000)
 `
 
 test('a short rest does not start the collection that discards optimized code', {
   timeout: 90_000,
 }, async () => {
   const shrinks = async (setsFlags: boolean) => {
-    const args = ['--trace-gc', '--input-type=module', '-e', restingScript(setsFlags)]
+    // The second flag leaves out the one such collection that V8 runs 30 seconds after the start, whatever the delay is.
+    const flags = ['--trace-gc', '--no-memory-reducer-for-small-heaps']
+    const args = [...flags, '--input-type=module', '-e', restingScript(setsFlags)]
     return (await promisify(execFile)(process.execPath, args)).stdout.includes('(reduce)')
   }
   expect(await Promise.all([shrinks(false), shrinks(true)])).toEqual([true, false])
