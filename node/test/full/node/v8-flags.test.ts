@@ -89,13 +89,14 @@ test('after writes have queued up, later ones are still allocated in the young g
   expect([isYoung(false), isYoung(true)]).toEqual(['false', 'true'])
 })
 
-/** Grows the heap until V8 has collected it, and then does nothing for longer than V8 waits by default to shrink it. */
+/** Grows the heap, collects it, and then does nothing for longer than V8 waits by default to shrink it. */
 const restingScript = (setsFlags: boolean) => `
   import { setV8Flags } from '${source}'
   import { ProcessMemoryMeter } from '${meter}'
   if (${setsFlags}) setV8Flags(new ProcessMemoryMeter(), 2 ** 30)
-  globalThis.kept = Array.from({ length: 3_000_000 }, (_unused, number) => ({ number }))
-  setTimeout(() => {}, 30_000)
+  globalThis.kept = Array.from({ length: 1_000_000 }, (_unused, number) => ({ number }))
+  gc()
+  setTimeout(() => {}, 40_000)
 `
 
 test('a short rest does not start the collection that discards optimized code', {
@@ -103,7 +104,7 @@ test('a short rest does not start the collection that discards optimized code', 
 }, async () => {
   const shrinks = async (setsFlags: boolean) => {
     // The second flag leaves out the one such collection that V8 runs 30 seconds after the start, whatever the delay is.
-    const flags = ['--trace-gc', '--no-memory-reducer-for-small-heaps']
+    const flags = ['--trace-gc', '--no-memory-reducer-for-small-heaps', '--expose-gc']
     const args = [...flags, '--input-type=module', '-e', restingScript(setsFlags)]
     return (await promisify(execFile)(process.execPath, args)).stdout.includes('(reduce)')
   }
