@@ -21,6 +21,8 @@ export interface DebtConditions {
   /** The time limit for work that the nodes can do without a client. */
   readonly releaseMs: number
   readonly workMs: number
+  /** The time by which a produce rate may prolong a deadlock between the transactions of handlers. */
+  readonly deadlockMs: number
   hasMember(producerGroup: string): boolean
 }
 
@@ -50,7 +52,8 @@ export function* debtsOf(account: HeldAccount, conditions: DebtConditions): Gene
     ({ latestMs }) =>
       latestMs > conditions.wallMs + 5_000 && latestMs < conditions.wallMs + reachMs,
   )
-  const consumedMs = consumeMs + (logs.some(({ hasJumped }) => hasJumped) ? reachMs : 0)
+  const jumpMs = logs.some(({ hasJumped }) => hasJumped) ? reachMs : 0
+  const consumedMs = consumeMs + jumpMs + conditions.deadlockMs
   for (const log of logs) {
     for (const share of log.shares.values())
       if (isHeld(share)) yield* ofShare(account, share, conditions)

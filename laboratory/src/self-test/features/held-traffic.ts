@@ -208,8 +208,12 @@ class HeldTraffic implements FeatureHooks {
       if (consumedFrom === undefined) yield [`${key} is not consumed`, callMs]
     }
     const releaseMs = releaseMsOf(plan.settings, simulation.nowMs - this.#overloadedMs)
+    // If partitions have room for few open transactions, two can each take the place that the other needs. They then wait
+    // for their timeouts, which a rate extends.
+    const mayDeadlock = plan.tables?.openTransactionsMax !== undefined
+    const deadlockMs = plan.quotas && mayDeadlock ? timeoutsMs : 0
     const debts = debtsOf(this.witness.ledger.account, {
-      ...{ wallMs: this.witness.wallMs, releaseMs, workMs },
+      ...{ wallMs: this.witness.wallMs, releaseMs, workMs, deadlockMs },
       hasMember: (name) => living.some(({ producerGroup }) => producerGroup === name),
     })
     // Only leaders can do this work, and the faults may have left none. The first elections after the faults must end
