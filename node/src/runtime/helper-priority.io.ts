@@ -1,8 +1,8 @@
 // Lowers the scheduling priority of V8's helper threads, which compile code and help to collect garbage.
 //
-// A new kind of request, and every full garbage collection, makes V8 compile hundreds of functions on four threads at
-// once. On a machine with few cores, the event loop would then have to wait for a core, and one user's traffic would
-// delay the sends of all others. V8's flag for the number of these threads works only on the command line.
+// A new kind of request makes V8 compile hundreds of functions on four threads at once. On a machine with few cores, the
+// event loop would then have to wait for a core, and one user's traffic would delay the sends of all others. V8's flag for
+// the number of these threads works only on the command line.
 import { readdirSync, readFileSync } from 'node:fs'
 import { constants, getPriority, setPriority } from 'node:os'
 
