@@ -38,7 +38,7 @@ const usage = `npm run bench -- WHAT [options]
   --rate SIZE   backup: the --rate of the backups under load (default: that of the command)
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
                 kafka: any of quorate, kafka and kafka-flush (default all)
-  --parts A,B   peers: any of latency, load, drain and kill (default all)
+  --parts A,B   peers: any of latency, load, drain, kill and disk (default: the first four)
                 kafka: any of records and transactions (default all)
                 cost: any of 200, 1000, load and drain (default all)
                 quotas: any of send, batches, http, kafka-send, consume and kafka-consume (default all)
@@ -48,6 +48,7 @@ const usage = `npm run bench -- WHAT [options]
                 kafka: the least number of seconds for which each system warms up (default 30)
                 backup: seconds of sends before the first round (default 10)
   --kills N     peers: how often each system's leader is killed, at most once per round (default 3)
+  --disk-rate N peers: the limit of each server's disk in the part disk, in MB/s (default 125)
   --checkout NAME=DIR
                 peers and cost: also measure the quorate in DIR, with its own client; may be repeated
                 security: compare its nodes with these, both locked
@@ -70,6 +71,7 @@ const flags = {
   parts: { type: 'string' },
   'warm-up': { type: 'string' },
   kills: { type: 'string', default: '3' },
+  'disk-rate': { type: 'string' },
   checkout: { type: 'string', multiple: true },
   out: { type: 'string' },
   help: { type: 'boolean', default: false },
@@ -136,7 +138,7 @@ async function main(): Promise<number> {
 
 /** Returns a message about the first numeric option whose value is not a positive number. */
 function numberProblem(values: Values): string | undefined {
-  const lengths = ['seconds', 'rounds', 'minutes', 'warm-up', 'kills'] as const
+  const lengths = ['seconds', 'rounds', 'minutes', 'warm-up', 'kills', 'disk-rate'] as const
   const sizes = ['records', 'partitions', 'groups', 'connections', 'nodes', 'gib'] as const
   const name = [...lengths, ...sizes].find((each) => !(Number(values[each] ?? 1) > 0))
   return name && `--${name} must be a number above 0, but got '${values[name]}'.`
@@ -169,6 +171,7 @@ function peersOptionsOf(
     systems: values.systems?.split(','),
     parts: values.parts?.split(','),
     checkouts: values.checkout,
+    diskRate: values['disk-rate'] === undefined ? undefined : Number(values['disk-rate']),
   }
 }
 

@@ -108,7 +108,8 @@ function cpuCounters(pids: readonly number[]): { threads: Map<string, number>; t
   return { threads, ticks }
 }
 
-function withChildren(pids: readonly number[]): number[] {
+/** Returns the processes, followed by their running children. */
+export function withChildren(pids: readonly number[]): number[] {
   const all = readdirSync('/proc').map(Number).filter(Number.isInteger)
   return [...pids, ...all.filter((pid) => pids.includes(Number(statOf(pid)[1])))]
 }

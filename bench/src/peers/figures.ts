@@ -20,6 +20,16 @@ export const figureTitles = {
   gap: ['Write gap after SIGKILL of a leader', 'ms'],
 } as const
 
+/** The figures of the part `disk`. */
+export const diskTitles = {
+  limitedSends: ['Throughput on limited disks', 'records/s'],
+  limitedWriteRate: ['Writes of the busiest server on its limited disk', 'MB/s'],
+  writtenPerRecord: ['Written to the device by all servers, per record', 'bytes'],
+  postponedPerRecord: ['The part of those bytes that was written after the load', 'bytes'],
+  readPerRecord: ['Read from the device by all servers, per record', 'bytes'],
+  devicePerRecord: ['Written to the device by the whole machine, per record', 'bytes'],
+} as const
+
 /** The figures of `peers` together with those that only the `kafka` benchmark has. */
 export const allTitles = {
   toolProduced: ['ProducerPerformance', 'records/s'],
@@ -27,6 +37,7 @@ export const allTitles = {
   loneTransactions: ['Transactions of 1 producer', 'transactions/s'],
   parallelTransactions: ['Transactions of 16 producers', 'transactions/s'],
   ...figureTitles,
+  ...diskTitles,
   cpuPerConsumed: ['CPU of all servers per consumed record', 'µs'],
   cpuPerTransaction: ['CPU of all servers per transaction, with 16 producers', 'ms'],
 } as const
@@ -58,7 +69,7 @@ export function spreadOf(
   const values = system.rounds.flatMap((round, index) => {
     const divisor = other === undefined ? 1 : other.rounds[index]?.[figure]
     const value = round[figure]
-    return value === undefined || divisor === undefined ? [] : [value / divisor]
+    return value === undefined || !divisor ? [] : [value / divisor]
   })
   if (values.length === 0) return undefined
   const [low, high] = [Math.min(...values), Math.max(...values)]

@@ -7,16 +7,25 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { checkDistinctNames } from '../checkout.ts'
 import { chosen } from '../chosen.ts'
+import { IoCgroups } from '../io-cgroups.ts'
 import { cpuSeconds, signalAll } from '../process-usage.ts'
 import type { BenchmarkResult } from '../report.ts'
 import { type Figures, figureText, type SystemResult, summary } from './figures.ts'
+import { sendOnLimitedDisk } from './limited-load.ts'
 import type { BenchmarkTopic, BrokerServers, System } from './system.ts'
 import { bullMq } from './systems/bullmq.ts'
 import { jetStream } from './systems/jetstream.ts'
 import { kafka } from './systems/kafka.ts'
 import { limitProgram } from './systems/limit.ts'
 import { quorate, quorateCheckout } from './systems/quorate.ts'
-import { allParts, measure, sendUntilWarm, type WorkloadPart, writeGap } from './workload.ts'
+import {
+  allParts,
+  defaultParts,
+  measure,
+  sendUntilWarm,
+  type WorkloadPart,
+  writeGap,
+} from './workload.ts'
 
 export interface PeersOptions {
   readonly rounds: number
@@ -30,6 +39,8 @@ export interface PeersOptions {
   readonly parts?: readonly string[] | undefined
   /** Other checkouts of quorate, each as `NAME=DIR`. */
   readonly checkouts?: readonly string[] | undefined
+  /** The limit of each server's disk in the part `disk`, in MB/s. */
+  readonly diskRate?: number | undefined
 }
 
 interface Entrant {
@@ -44,23 +55,32 @@ interface Entrant {
   topics: number
 }
 
+/** The rate of a common cloud volume, in MB/s. */
+const defaultDiskRate = 125
 const knownSystems = [quorate, jetStream, kafka(false), kafka(true), bullMq, limitProgram]
 
 export async function peers(options: PeersOptions): Promise<BenchmarkResult> {
   const compared = chosenSystems(options)
-  const parts = chosen('part', allParts, options.parts)
+  const parts = chosen('part', allParts, options.parts ?? defaultParts)
   const entrants = compared.map((system) => newEntrant(system, options))
-  const { rounds, seconds } = options
-  const measured = parts.filter((part) => part !== 'kill')
+  const { rounds, seconds, dataFolder, diskRate = defaultDiskRate } = options
+  const measured = parts.filter((part) => ['latency', 'load', 'drain'].includes(part))
+  using cgroups = parts.includes('disk') ? new IoCgroups(dataFolder) : undefined
   const kills = parts.includes('kill') ? Math.min(options.kills, rounds) : 0
   try {
-    for (const entrant of entrants) await warmUp(entrant, measured, options)
-    for (let round = 0; round < rounds && measured.length > 0; round += 1) {
-      for (const entrant of rotated(entrants, round)) {
-        const work = (topic: BenchmarkTopic, pids: number[]) =>
-          measure(topic, pids, measured, seconds)
-        record(entrant, round, await turn(entrant, work, seconds))
-      }
+    for (const entrant of entrants) {
+      await start(entrant)
+      cgroups?.add(entrant.servers?.pids() ?? [])
+      await warmUp(entrant, cgroups ? [...measured, 'load'] : measured, options)
+    }
+    if (measured.length > 0) {
+      await runRounds(entrants, options, (topic, pids) => measure(topic, pids, measured, seconds))
+    }
+    if (cgroups !== undefined) {
+      const disk = { cgroups, bytesPerSecond: 1e6 * diskRate, folder: dataFolder }
+      await runRounds(entrants, options, (topic, pids) =>
+        sendOnLimitedDisk(topic, pids, disk, seconds),
+      )
     }
     // The kills come last, because a restarted server has lost its warm-up.
     for (let round = 0; round < kills; round += 1) {
@@ -75,7 +95,10 @@ export async function peers(options: PeersOptions): Promise<BenchmarkResult> {
     await Promise.all(entrants.map(stop))
   }
   const systems = entrants.map(({ result }) => result)
-  const place = 'The servers of one system and its client share the machine.'
+  const limits = cgroups
+    ? ` On the limited disks, cgroup v${cgroups.version} allows each server ${diskRate} MB/s.`
+    : ''
+  const place = `The servers of one system and its client share the machine.${limits}`
   return { tables: summary(systems), raw: { systems }, place }
 }
 
@@ -88,7 +111,7 @@ export async function takeTurns(
   options: PeersOptions,
   work: (topic: BenchmarkTopic, pids: number[], isWarmUp?: boolean) => Promise<Figures>,
 ): Promise<SystemResult[]> {
-  const { rounds, seconds, warmUpSeconds } = options
+  const { warmUpSeconds } = options
   const entrants = compared.map((system) => newEntrant(system, options))
   const repeatUntilWarm = async (entrant: Entrant): Promise<void> => {
     const startedMs = performance.now()
@@ -107,14 +130,23 @@ export async function takeTurns(
       await start(entrant)
       await awake(entrant, () => repeatUntilWarm(entrant))
     }
-    for (let round = 0; round < rounds; round += 1) {
-      for (const entrant of rotated(entrants, round))
-        record(entrant, round, await turn(entrant, work, seconds))
-    }
+    await runRounds(entrants, options, work)
   } finally {
     await Promise.all(entrants.map(stop))
   }
   return entrants.map(({ result }) => result)
+}
+
+/** Gives each system one turn with `work` in every round, and records the figures. */
+async function runRounds(
+  entrants: readonly Entrant[],
+  { rounds, seconds }: PeersOptions,
+  work: (topic: BenchmarkTopic, pids: number[]) => Promise<Figures>,
+): Promise<void> {
+  for (let round = 0; round < rounds; round += 1) {
+    for (const entrant of rotated(entrants, round))
+      record(entrant, round, await turn(entrant, work, seconds))
+  }
 }
 
 function newEntrant(system: System, options: PeersOptions): Entrant {
@@ -144,13 +176,12 @@ export function rotated<Item>(entrants: readonly Item[], round: number): Item[] 
   return [...entrants.slice(first), ...entrants.slice(0, first)]
 }
 
-/** Starts the servers, warms them up with lone sends, and repeats a short form of the workload for the warm-up time. */
+/** Warms the servers up with lone sends, and repeats a short form of the workload for the warm-up time. */
 async function warmUp(
   entrant: Entrant,
   parts: WorkloadPart[],
   options: PeersOptions,
 ): Promise<void> {
-  await start(entrant)
   const { seconds, warmUpSeconds } = options
   await awake(entrant, async () => {
     await withTopic(entrant, (topic, pids) => sendUntilWarm(topic, pids, warmUpSeconds / 4))

@@ -7,7 +7,9 @@ import { newHistogram, type Percentiles, percentiles } from '../statistics.ts'
 import type { Figures } from './figures.ts'
 import type { BenchmarkTopic } from './system.ts'
 
-export const allParts = ['latency', 'load', 'drain', 'kill'] as const
+export const defaultParts = ['latency', 'load', 'drain', 'kill'] as const
+/** `disk` runs only on request, because it needs root. */
+export const allParts = [...defaultParts, 'disk'] as const
 export type WorkloadPart = (typeof allParts)[number]
 
 const inFlight = 2000
@@ -15,7 +17,7 @@ const rates = [200, 1000] as const
 /** A Node.js timer can fire this late on an idle machine. */
 const timerSlackMs = 2
 
-/** Runs the parts other than `kill` on an empty topic. Each run at a fixed rate lasts `seconds`. */
+/** Runs the parts `latency`, `load` and `drain` on an empty topic. Each run at a fixed rate lasts `seconds`. */
 export async function measure(
   topic: BenchmarkTopic,
   pids: readonly number[],
@@ -54,13 +56,17 @@ export async function measure(
     figures.sends = load.records / load.seconds
     figures.cpuPerRecord = (1e6 * load.cpuSeconds) / load.records
   }
-  const stored = await topic.stored()
-  if (stored !== acknowledged) {
-    throw new Error(`${acknowledged} records were acknowledged, but the topic holds ${stored}.`)
-  }
-  if (parts.includes('drain') && topic.drain) figures.drained = await drain(topic, stored)
+  await checkStored(topic, acknowledged)
+  if (parts.includes('drain') && topic.drain) figures.drained = await drain(topic, acknowledged)
   if (loaded) figures.memory = peak() / 2 ** 20
   return figures
+}
+
+/** Throws unless the topic holds exactly as many records as were acknowledged. */
+export async function checkStored(topic: BenchmarkTopic, acknowledged: number): Promise<void> {
+  const stored = await topic.stored()
+  if (stored === acknowledged) return
+  throw new Error(`${acknowledged} records were acknowledged, but the topic holds ${stored}.`)
 }
 
 /**
@@ -152,7 +158,10 @@ export async function sendAtRate(
 }
 
 /** Keeps `inFlight` sends outstanding for `seconds`, waits for the last ones, and returns their number. */
-export async function sendUnderLoad(topic: BenchmarkTopic, seconds: number): Promise<number> {
+export async function sendUnderLoad(
+  topic: Pick<BenchmarkTopic, 'send'>,
+  seconds: number,
+): Promise<number> {
   const untilMs = performance.now() + 1000 * seconds
   let records = 0
   const sendInTurn = async (): Promise<void> => {
