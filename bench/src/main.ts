@@ -43,7 +43,8 @@ const usage = `npm run bench -- WHAT [options]
                 cost: any of 200, 1000, load and drain (default all)
                 quotas: any of send, batches, http, kafka-send, consume and kafka-consume (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
-                backup: any of load, continuous, ages, shared-cores, interleaved, baseline and size (default all)
+                backup: any of load, continuous, ages, shared-cores, interleaved, baseline and size (default all),
+                or full-load, which is load without its turns at half of the rate
   --warm-up N   peers and cost: seconds of the workload that end each warm-up (default 10)
                 kafka: the least number of seconds for which each system warms up (default 30)
                 backup: seconds of sends before the first round (default 10)
@@ -51,6 +52,7 @@ const usage = `npm run bench -- WHAT [options]
   --disk-rate N peers: the limit of each server's disk in the part disk, in MB/s (default 125)
   --checkout NAME=DIR
                 peers and cost: also measure the quorate in DIR, with its own client; may be repeated
+                kafka, and backup's load and full-load: also measure the nodes and the command in DIR
                 security: compare its nodes with these, both locked
   --out FILE    the report's path without an extension (default bench/results/DATE-WHAT);
                 if the default report exists, steady resumes it, and other benchmarks add a number to the name
@@ -77,6 +79,8 @@ const flags = {
   help: { type: 'boolean', default: false },
 } as const
 
+const takesCheckout = ['peers', 'cost', 'kafka', 'backup', 'security']
+
 type Values = ReturnType<typeof parseArgs<{ options: typeof flags }>>['values']
 
 async function main(): Promise<number> {
@@ -92,8 +96,10 @@ async function main(): Promise<number> {
     process.stderr.write(`${problem}\n`)
     return 2
   }
-  if (values.checkout !== undefined && !['peers', 'cost', 'security'].includes(what)) {
-    process.stderr.write('--checkout is ignored, because only peers, cost and security use it.\n')
+  if (values.checkout !== undefined && !takesCheckout.includes(what)) {
+    process.stderr.write(
+      `--checkout is ignored, because only ${takesCheckout.join(', ')} use it.\n`,
+    )
   }
   const { seconds, rounds, minutes } = runLengthOf(what, values)
   const startedAt = new Date()
@@ -178,7 +184,13 @@ function peersOptionsOf(
 function backupOptionsOf(values: Values): Omit<BackupOptions, 'rounds' | 'dataFolder'> {
   const warmUpSeconds = Number(values['warm-up'] ?? 10)
   const parts = values.parts?.split(',')
-  return { gibibytes: Number(values.gib), warmUpSeconds, rate: values.rate, parts }
+  return {
+    gibibytes: Number(values.gib),
+    warmUpSeconds,
+    rate: values.rate,
+    parts,
+    checkouts: values.checkout,
+  }
 }
 
 function growthOptionsOf(values: Values): Pick<GrowthOptions, 'sizes' | 'parts'> {

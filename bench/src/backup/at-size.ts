@@ -9,7 +9,7 @@ import { whileNodesRun } from '../while-nodes-run.ts'
 import { createBackup, type Measured, measure } from './command.ts'
 import { fill, partitions, storedTopic } from './fill.ts'
 
-interface Step extends Omit<Measured, 'stdout'> {
+interface Step extends Omit<Measured, 'stdout' | 'cpuSeconds'> {
   readonly name: string
   readonly sizeBytes: number
 }

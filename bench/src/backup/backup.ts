@@ -1,6 +1,7 @@
 // The backup benchmark, which has these parts:
 //
 // - `load` measures what a single backup costs producers, and `size` the rates and the memory of the commands.
+//   `full-load` is `load` without its turns at half of the highest rate, and runs only if it is named.
 // - `continuous` measures what a continuous backup to a bucket costs producers, and `shared-cores` does so with the command
 //   on the nodes' cores. `baseline` replaces the command with its baseline program.
 // - `interleaved` measures the effect of a continuous backup on the median send more precisely.
@@ -18,6 +19,7 @@ export interface BackupOptions {
   readonly dataFolder: string
   readonly rate?: string | undefined
   readonly parts?: readonly string[] | undefined
+  readonly checkouts?: readonly string[] | undefined
 }
 
 /** A backup of this size takes a few seconds at the default rate, so that many rounds fit into a run. */
@@ -28,7 +30,8 @@ export async function backup(options: BackupOptions): Promise<BenchmarkResult> {
   const storedBytes = Math.min(bytes, underLoadBytesMax)
   const outcomes: BenchmarkResult[] = []
   const parts = {
-    load: () => backupUnderLoad({ ...options, storedBytes }),
+    load: () => backupUnderLoad({ ...options, storedBytes, hasHalfLoad: true }),
+    'full-load': () => backupUnderLoad({ ...options, storedBytes, hasHalfLoad: false }),
     continuous: () => continuousBackup(options),
     ages: () => pointAges(options),
     'shared-cores': () =>
@@ -40,8 +43,9 @@ export async function backup(options: BackupOptions): Promise<BenchmarkResult> {
     baseline: () => backupBaseline(options),
     size: () => backupAtSize(bytes, options.dataFolder),
   }
-  for (const part of chosen('part', Object.keys(parts) as (keyof typeof parts)[], options.parts))
-    outcomes.push(await parts[part]())
+  const known = Object.keys(parts) as (keyof typeof parts)[]
+  const given = options.parts ?? known.filter((part) => part !== 'full-load')
+  for (const part of chosen('part', known, given)) outcomes.push(await parts[part]())
   return {
     tables: outcomes.flatMap(({ tables }) => tables),
     raw: Object.assign({}, ...outcomes.map(({ raw }) => raw)),

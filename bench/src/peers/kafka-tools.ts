@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { kafkaVersion } from '@quorate/cluster-tests'
+import { checkDistinctNames } from '../checkout.ts'
 import { chosen } from '../chosen.ts'
 import { cpuSeconds } from '../process-usage.ts'
 import type { BenchmarkResult } from '../report.ts'
@@ -13,7 +14,7 @@ import { commitTransactions } from './kafka-transactions.ts'
 import { type PeersOptions, takeTurns, untilQuiet } from './peers.ts'
 import { type BenchmarkTopic, recordValue } from './system.ts'
 import { kafka } from './systems/kafka.ts'
-import { quorateForKafka } from './systems/quorate.ts'
+import { checkoutForKafka, quorateForKafka } from './systems/quorate.ts'
 
 export interface KafkaToolsOptions extends PeersOptions {
   /** The number of records that the producer sends in one turn. */
@@ -32,7 +33,11 @@ export async function kafkaTools(options: KafkaToolsOptions): Promise<BenchmarkR
     known.map(({ name }) => name),
     options.systems,
   )
-  const compared = known.filter(({ name }) => names.includes(name))
+  const compared = [
+    ...known.filter(({ name }) => names.includes(name)),
+    ...(options.checkouts ?? []).map(checkoutForKafka),
+  ]
+  checkDistinctNames(compared.map(({ name }) => name))
   const parts = chosen('part', ['records', 'transactions'], options.parts)
   kafka(false).checkInstalled?.()
   // With `--record-size`, the producer would draw every byte at random, and take that CPU time from the brokers.

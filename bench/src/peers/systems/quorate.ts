@@ -39,13 +39,28 @@ export const quorateForKafka: System = {
   consumerAck: 'The group commits one offset per partition, with fsync on 2 of 3 replicas.',
   async start(folder) {
     const cluster = await PlannedCluster.start({ folder, kafka: true })
-    const servers = serversOf(cluster, ownLibrary, ownVersion())
-    const bootstrap = cluster.nodes.map(({ kafka }) => kafka).join(',')
-    return {
-      ...servers,
-      open: async (name) => ({ ...(await servers.open(name)), kafka: { bootstrap, name } }),
-    }
+    return withKafkaDoor(cluster, serversOf(cluster, ownLibrary, ownVersion()))
   },
+}
+
+/** Like `quorateCheckout`, with the Kafka door open. */
+export function checkoutForKafka(given: string): System {
+  const { name, root, script } = parseCheckout(given)
+  const start = async (folder: string): Promise<BrokerServers> => {
+    const library = await libraryOf({ root })
+    const { version } = JSON.parse(readFileSync(join(root, 'node/package.json'), 'utf8'))
+    const cluster = await PlannedCluster.start({ folder, script, kafka: true })
+    return withKafkaDoor(cluster, serversOf(cluster, library, version))
+  }
+  return { ...quorateForKafka, name, label: name, charted: false, start }
+}
+
+function withKafkaDoor(cluster: PlannedCluster, servers: BrokerServers): BrokerServers {
+  const bootstrap = cluster.nodes.map(({ kafka }) => kafka).join(',')
+  return {
+    ...servers,
+    open: async (name) => ({ ...(await servers.open(name)), kafka: { bootstrap, name } }),
+  }
 }
 
 function ownVersion(): string {
