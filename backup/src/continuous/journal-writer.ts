@@ -13,7 +13,7 @@ import {
   shardKey,
 } from '@quorate/node/storage/log/log-entry'
 import { type LogMark, logBeginMark } from '@quorate/node/storage/log/log-view'
-import { QuorateError } from '@quorate/protocol'
+import { type Chunks, QuorateError } from '@quorate/protocol'
 import { bucketOf } from '../files/bucket-access.ts'
 import { checkContinuation, markAfter } from '../files/data-file.ts'
 import { HashedFile } from '../files/hashed-file.ts'
@@ -317,7 +317,11 @@ export class JournalLog implements LogSink {
     this.#restart = undefined
   }
 
-  append(entries: readonly LogEntry[]): void {
+  append(
+    entries: readonly LogEntry[],
+    _segmentEnds?: Iterable<number>,
+    encoded: Chunks = encodeEntries(entries),
+  ): void {
     const { shard, last } = this
     const [first] = entries
     if (first !== undefined && verifyChain(last, first) !== undefined) {
@@ -326,7 +330,7 @@ export class JournalLog implements LogSink {
     }
     checkContinuation(shard, last, entries)
     const range = this.#range ?? { shard, before: last, last }
-    this.#write(range, encodeEntries(entries).pieces)
+    this.#write(range, encoded.pieces)
     range.last = entries.reduce(markAfter, last)
     this.#range = range
   }

@@ -4,6 +4,7 @@
 import { encodeEntryHeader, verifyChain } from '@quorate/node/storage/log/entry-format'
 import type { LogEntry, ShardId } from '@quorate/node/storage/log/log-entry'
 import { type LogMark, logBeginMark } from '@quorate/node/storage/log/log-view'
+import { type Chunks, sliceChunks } from '@quorate/protocol'
 import { checkContinuation, markAfter, readEntryFile } from './data-file.ts'
 import type { BackupFolder } from './layout.ts'
 import { type BackupShard, type DataFile, type EntryFile, filesOf } from './manifest.ts'
@@ -134,13 +135,14 @@ export class ShardWriter {
 
   /**
    * Appends entries. A small file ends at each index in `segmentEnds`, because the log may later start there. If an
-   * entry is damaged or breaks the chain, it throws QUORATE_STORAGE_DAMAGED and appends nothing.
+   * entry is damaged or breaks the chain, it throws QUORATE_STORAGE_DAMAGED and appends nothing. A caller that has
+   * decoded the entries passes their bytes as `encoded`, which are then written in a few large pieces.
    */
-  append(entries: readonly LogEntry[], segmentEnds: Iterable<number> = []): void {
+  append(entries: readonly LogEntry[], segmentEnds: Iterable<number> = [], encoded?: Chunks): void {
     this.#expectState(false)
     checkContinuation(this.#shard, this.#last, entries)
     const ends = new Set(segmentEnds)
-    this.#target.change(() => this.#write(entries, ends))
+    this.#target.change(() => this.#write(entries, ends, encoded))
   }
 
   /** Completes the open file if it is a large one. Call it before turning to another log, to bound the temporary space. */
@@ -213,25 +215,28 @@ export class ShardWriter {
     throw new Error(`the state at the log start is ${isNeeded ? 'not needed' : 'still missing'}`)
   }
 
-  #write(entries: readonly LogEntry[], segmentEnds: ReadonlySet<number>): void {
-    let pieces: Uint8Array[] = []
+  #write(
+    entries: readonly LogEntry[],
+    segmentEnds: ReadonlySet<number>,
+    encoded: Chunks = encodedOf(entries),
+  ): void {
+    let [from, to] = [0, 0]
     let fileBytes = this.#open?.sizeBytes ?? 0
     for (const entry of entries) {
       this.#end ??= this.#chooseEnd()
-      pieces.push(encodeEntryHeader(entry))
-      for (const piece of entry.payload.pieces) pieces.push(piece)
+      to += entry.sizeBytes
       fileBytes += entry.sizeBytes
       this.#last = markAfter(this.#last, entry)
       const { sizeBytes, spansSegments, index } = this.#end
       const joins = index === undefined ? this.#stored.endsAt(this.#last) : entry.index === index
       const endsSegment = !spansSegments && segmentEnds.has(entry.index)
       if (!joins && !endsSegment && fileBytes < sizeBytes) continue
-      this.#openFile().write(pieces)
+      this.#openFile().write(sliceChunks(encoded, from, to).pieces)
       this.#flush()
-      pieces = []
+      from = to
       fileBytes = 0
     }
-    if (pieces.length > 0) this.#openFile().write(pieces)
+    if (from < to) this.#openFile().write(sliceChunks(encoded, from, to).pieces)
   }
 
   /**
@@ -274,5 +279,13 @@ export class ShardWriter {
     this.#end = undefined
     this.#stored.add(before, file)
     return file
+  }
+}
+
+/** Encodes any number of entries, without copying their payloads. */
+function encodedOf(entries: readonly LogEntry[]): Chunks {
+  return {
+    pieces: entries.flatMap((entry) => [encodeEntryHeader(entry), ...entry.payload.pieces]),
+    byteLength: entries.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
   }
 }

@@ -7,7 +7,7 @@ import { decodeEntries } from '@quorate/node/replication/repair-codec'
 import type { Task } from '@quorate/node/scheduling/task'
 import type { LogEntry, ShardId } from '@quorate/node/storage/log/log-entry'
 import type { LogMark } from '@quorate/node/storage/log/log-view'
-import { QuorateError } from '@quorate/protocol'
+import { type Chunks, QuorateError } from '@quorate/protocol'
 import type { BackupReadRequest } from '@quorate/protocol/private'
 import type { DataFile } from '../files/manifest.ts'
 import type { ListedReplica } from './listing.ts'
@@ -50,8 +50,11 @@ export interface LogSink {
   begin(start: LogMark): boolean
   writeState(bytes: Uint8Array): void
   endState(): void
-  /** Throws QUORATE_STORAGE_DAMAGED, and appends nothing, if an entry is damaged or breaks the chain. */
-  append(entries: readonly LogEntry[], segmentEnds: Iterable<number>): void
+  /**
+   * Throws QUORATE_STORAGE_DAMAGED, and appends nothing, if an entry is damaged or breaks the chain. `encoded` are the
+   * bytes from which the entries were decoded.
+   */
+  append(entries: readonly LogEntry[], segmentEnds: Iterable<number>, encoded: Chunks): void
 }
 
 export class LogCopy<Sink extends LogSink = LogSink> {
@@ -169,7 +172,7 @@ export function appendPiece(
   const entries = decodeEntries(data)
   if (entries === undefined) return { fault: 'its entries cannot be decoded' }
   try {
-    sink.append(entries, endsSegment ? [entries.at(-1)!.index] : [])
+    sink.append(entries, endsSegment ? [entries.at(-1)!.index] : [], data)
   } catch (error) {
     if (!(error instanceof QuorateError) || error.code !== 'QUORATE_STORAGE_DAMAGED') throw error
     return { fault: error.message }
