@@ -46,6 +46,11 @@ export interface Caller {
    */
   readonly hasSentAll?: (() => boolean) | undefined
   /**
+   * Provides memory into which records are read for a reply. The door reuses it once that reply has been sent, so nothing
+   * else may keep a view of it. It is absent if the door reuses no memory in this way.
+   */
+  readonly allocateReply?: ((byteLength: number) => Uint8Array) | undefined
+  /**
    * Asks whether a record of this size may be leased to the caller's session now, and charges it to the user's consume
    * rate if so. It is absent if the user has no such rate.
    */
@@ -72,6 +77,7 @@ export class ConnectedCaller implements Caller {
   clientLevel: number | undefined
   replyBytesMax: number | undefined
   hasSentAll: Caller['hasSentAll']
+  allocateReply: Caller['allocateReply']
   admitsRecord: Caller['admitsRecord']
   readonly door: DoorKind
   readonly connection: number

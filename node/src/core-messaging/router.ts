@@ -168,6 +168,16 @@ export class CoreRouter implements PeerEvents {
     }
   }
 
+  /** Returns true if a message to this subject would reach nobody except one client of this node. */
+  reachesOnly(owner: number, subject: string): boolean {
+    const { plain, queues } = this.#local.match(subject)
+    let hasOthers = queues.size > 0 || plain.some((each) => each.owner !== owner)
+    this.#remote.match(subject, () => {
+      hasOthers = true
+    })
+    return !hasOthers
+  }
+
   /** Finds a client's own subscription, in order to send a status message to that client only. */
   find(subject: string, owner: number): Subscription | undefined {
     return this.#local.find(subject, owner)

@@ -244,7 +244,7 @@ export const limitTable = {
       'always has at least one entry.',
   },
   backupPieceBytes: {
-    value: 512 * kib,
+    value: maxPayloadBytes - 4 * kib,
     unit: 'bytes',
     error: 'none',
     about: 'Size of the log entries in one reply to `backup create`. A larger entry is sent alone.',

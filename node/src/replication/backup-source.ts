@@ -9,7 +9,7 @@ import type { Respond } from '../api/request.ts'
 import { limits } from '../limits/limits.ts'
 import { encodeEntries } from '../storage/log/entry-format.ts'
 import { type ShardId, shardKey } from '../storage/log/log-entry.ts'
-import type { EncodedEntries, MemoryLoan } from '../storage/log/log-view.ts'
+import type { EncodedEntries, MemoryLoan, ReadLimit } from '../storage/log/log-view.ts'
 import type { ShardLog, Storage } from '../storage/storage.ts'
 import {
   encodeBackupPiece,
@@ -38,8 +38,11 @@ export class BackupSource {
     return this.#storage.logOf(shardKey(shard))
   }
 
-  /** Answers with an encoded `BackupPiece`. Fails with QUORATE_OVERLOADED while repairs go first. */
-  read(wanted: BackupReadRequest, done: Respond<Chunks>): void {
+  /**
+   * Answers with an encoded `BackupPiece`. Fails with QUORATE_OVERLOADED while repairs go first. `allocate` provides the
+   * memory for entries that are read from a segment.
+   */
+  read(wanted: BackupReadRequest, done: Respond<Chunks>, allocate?: ReadLimit['allocate']): void {
     const { part, index } = wanted
     const log = this.logOf(wanted)
     if (log === undefined) {
@@ -53,7 +56,7 @@ export class BackupSource {
     else if (part === 'position') readPoint(log, index, done)
     else if (!this.#pacer.admitsBackup()) done({ error: repairsGoFirst() })
     else if (part === 'state') this.#readState(log, wanted, this.#counted(done))
-    else readEntries(log, wanted, this.#counted(done))
+    else readEntries(log, wanted, this.#counted(done), allocate)
   }
 
   /** Returns encoded `RecentPiece`s, without reading from disk. Throws QUORATE_OVERLOADED while repairs go first. */
@@ -124,7 +127,12 @@ function readableEnd(
 }
 
 /** Reads at least one entry. The caller must ensure that the log has the first one, and that it is committed. */
-function readEntries(log: ShardLog, wanted: BackupReadRequest, done: Respond<Chunks>): void {
+function readEntries(
+  log: ShardLog,
+  wanted: BackupReadRequest,
+  done: Respond<Chunks>,
+  allocate: ReadLimit['allocate'],
+): void {
   const { index } = wanted
   const { last, segmentEnd } = readableEnd(log, index, wanted.lastIndex)
   const limit = { index: Math.max(index, last), bytes: limits.backupPieceBytes }
@@ -135,9 +143,13 @@ function readEntries(log: ShardLog, wanted: BackupReadRequest, done: Respond<Chu
     reply(recent)
     return
   }
-  log.read({ index }, limit, (error, _previous, entries) => {
+  let stored: Chunks | undefined
+  const verified = (bytes: Chunks): void => {
+    stored = bytes
+  }
+  log.read({ index }, { ...limit, allocate, verified }, (error, _previous, entries) => {
     if (error !== undefined || entries.length === 0) done(failedRead(log, index, error))
-    else reply({ bytes: encodeEntries(entries), count: entries.length })
+    else reply({ bytes: stored ?? encodeEntries(entries), count: entries.length })
   })
 }
 

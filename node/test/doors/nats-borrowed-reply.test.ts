@@ -1,4 +1,4 @@
-// The reply to `backup-recent` may borrow the node's memory, so the door must know when it has been sent.
+// The replies to `backup-recent`, `backup-read` and `fetch` may borrow the node's memory, so the door must know when it has been sent.
 import { chunksOf } from '@quorate/protocol'
 import { expect, test, vi } from 'vitest'
 import { TimeShares } from '../../src/scheduling/time-shares.ts'
@@ -53,3 +53,42 @@ test('the reply reaches no other subscriber of an open node, unlike other replie
   ask('backup-read')
   expect(other.heard()).toContain('xxx')
 })
+
+/** Returns a door that answers from its reusable buffers, and a function that tells in which of them a reply was. */
+function setUpReads() {
+  const buffers: ArrayBufferLike[] = []
+  const door = new MemoryDoor({
+    api(request) {
+      const bytes = request.caller.allocateReply!(600_000)
+      buffers.push(bytes.buffer)
+      request.respond({ payload: chunksOf(bytes) })
+    },
+  })
+  const link = door.client()
+  link.say('SUB inbox 1\r\n')
+  const bufferOfRead = (): number => {
+    link.say('PUB $Q.1.backup-read inbox 0\r\n\r\n')
+    return buffers.indexOf(buffers.at(-1)!)
+  }
+  return { door, link, bufferOfRead }
+}
+
+test('the buffer of a large read is reused only after its reply has been sent', () => {
+  const { link, bufferOfRead } = setUpReads()
+  expect([bufferOfRead(), bufferOfRead()]).toEqual([0, 0])
+  link.stuck = true
+  expect([bufferOfRead(), bufferOfRead()]).toEqual([0, 3])
+  link.backlogBytes = 0
+  expect([bufferOfRead(), bufferOfRead()]).toEqual([3, 0])
+})
+
+test.each(['SUB inbox 1', 'SUB > 1', 'SUB inbox workers 1', 'SUB inbox 1\r\nUNSUB 1 1'])(
+  'the buffer of a reply is not reused if another connection has got it after %j',
+  (subscription) => {
+    const { door, bufferOfRead } = setUpReads()
+    const other = door.client()
+    other.say(`${subscription}\r\n`)
+    other.stuck = true
+    expect([bufferOfRead(), bufferOfRead()]).toEqual([0, 1])
+  },
+)

@@ -1,8 +1,9 @@
 import { SimulatedContent } from '@quorate/laboratory/simulator/devices/simulated-content'
 import type { QuorateError } from '@quorate/protocol'
-import { chunksOf } from '@quorate/protocol'
+import { type Chunks, chunksOf, joinChunks } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { encodeEntries } from '../../src/storage/log/entry-format.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
 import type { TimedOffset } from '../../src/storage/log/log-view.ts'
 import { walPath } from '../../src/storage/log-files/wal-file.ts'
@@ -70,6 +71,40 @@ test.each(['index', 'offset'])(
     expect(reads).toHaveBeenCalledTimes(5)
   },
 )
+
+describe('a segment with an index block after every third entry', () => {
+  const node = new TestNode('blocks', { walFileBytes: 64 * 1024, cacheBytesMax: 0 }).open()
+  for (let index = 3; index <= 60; index += 3) {
+    node.append([20_000, 20_000, 20_000], 1)
+    node.log().commit(index)
+    node.run(1000)
+  }
+  node.log().roll(60)
+  node.run(1000)
+
+  test('costs a sequential reader one read for each request', () => {
+    const reads = vi.spyOn(SimulatedContent.prototype, 'read')
+    onTestFinished(() => reads.mockRestore())
+    const indexes: number[] = []
+    let requests = 0
+    for (; indexes.length < 60; requests += 1) {
+      const [error, , entries] = read(node, { index: indexes.length + 1 }, 60, 404_000)
+      expect(error).toBeUndefined()
+      indexes.push(...entries.map(({ index }) => index))
+    }
+    expect(indexes).toEqual(Array.from({ length: 60 }, (_, at) => at + 1))
+    expect([requests, reads.mock.calls.length]).toEqual([4, 4])
+  })
+
+  test.each([1, 2, 17, 58])('gives the stored bytes of exactly the entries from %i on', (index) => {
+    const stored: Chunks[] = []
+    const limit = { index: 59, bytes: 300_000, verified: (bytes: Chunks) => stored.push(bytes) }
+    const [, , entries] = node.wait<ReadResult>((done) => node.log().read({ index }, limit, done))
+    expect(stored).toHaveLength(1)
+    expect(Buffer.compare(joinChunks(stored[0]!), joinChunks(encodeEntries(entries)))).toBe(0)
+    expect(stored[0]!.pieces.length).toBeLessThanOrEqual(entries.length / 2 + 1)
+  })
+})
 
 describe('a log in segments, WAL and memory', () => {
   const { node, entries } = layered('layers')

@@ -2,7 +2,7 @@
 
 import type { Caller } from '../../api/caller.ts'
 import type { Task } from '../../scheduling/task.ts'
-import type { FetchBuffers } from './fetch-buffers.ts'
+import type { FetchBuffers } from '../common/fetch-buffers.ts'
 import type { ApiName, KafkaRequest, KafkaResponse } from './wire/messages.ts'
 import type { refusedMessages } from './wire/refused-messages.ts'
 

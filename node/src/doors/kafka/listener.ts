@@ -12,12 +12,12 @@ import {
   type NetworkLink,
 } from '../../mesh/network.ts'
 import { FairQueue } from '../../scheduling/fair-queue.ts'
+import { FetchBuffers } from '../common/fetch-buffers.ts'
 import { rationedLog } from '../common/rationed-log.ts'
 import { FrameBudget } from './budget.ts'
 import { KafkaConnection } from './connection.ts'
 import type { CloseCause, KafkaDoorContext, KafkaDoorServices } from './door-context.ts'
 import { KafkaRequestCounts } from './door-metrics.ts'
-import { FetchBuffers } from './fetch-buffers.ts'
 import { FetchThrottle } from './fetch-throttle.ts'
 import { defaultKafkaDoorLimits, type KafkaDoorLimits } from './limits.ts'
 

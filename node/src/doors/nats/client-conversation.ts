@@ -133,7 +133,10 @@ export class ClientConversation {
     this.#events = events
     this.#caller = new ConnectedCaller('nats', clientId, link.peer)
     // Over a fabric, an empty backlog does not mean that a reply was sent, because the NATS connection has its own queue.
-    if (link.overFabric === undefined) this.#caller.hasSentAll = () => this.backlogBytes === 0
+    if (link.overFabric === undefined) {
+      this.#caller.hasSentAll = () => this.backlogBytes === 0
+      this.#caller.allocateReply = context.fetchBuffers.allocate
+    }
     this.#rights = new SubjectRights(context.guard, this.#caller, context.monotonicMs)
     this.#reads = new PacedReads(context, this.#caller, () => this.#notices?.throttled('consume'))
     this.#requests = new ClientRequests(context, this.#caller, this.#reads, () => this.checkFlow())
@@ -443,10 +446,22 @@ export class ClientConversation {
       (answer) => {
         if (reply === undefined) return
         const answered = replyMessage(reply, this.#withinBacklog(subject, answer))
+        const isSent = this.#sentWatch(answered)
         // This reply may borrow memory, which is protected only until this connection has sent it.
         this.#reply(answered, subject === backupRecentSubject)
+        if (isSent) this.#context.fetchBuffers.recycleWhen(answered.payload, isSent)
       },
     )
+  }
+
+  /**
+   * Returns the function that tells when the buffers of a reply can be reused. There is none if the reply has no such
+   * buffers, or if other connections may get it too. Call it before the delivery, which can end their subscriptions.
+   */
+  #sentWatch({ subject, payload }: CoreMessage): (() => boolean) | undefined {
+    const { fetchBuffers, router } = this.#context
+    if (!fetchBuffers.hasLentTo(payload)) return undefined
+    return router.reachesOnly(this.#clientId, subject) ? this.#caller.hasSentAll : undefined
   }
 
   /**

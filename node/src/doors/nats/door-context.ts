@@ -11,6 +11,7 @@ import type { Certificate } from '../../mesh/network.ts'
 import type { EventLog } from '../../observe/log.ts'
 import type { FairQueue } from '../../scheduling/fair-queue.ts'
 import type { TimeShares } from '../../scheduling/time-shares.ts'
+import type { FetchBuffers } from '../common/fetch-buffers.ts'
 import type { NatsDoorLimits } from './limits.ts'
 import type { WaitingRoom } from './waiting-room.ts'
 import type { WireHandler } from './wire.ts'
@@ -85,6 +86,7 @@ export interface DoorContext {
   readonly counts: DoorCounts
   /** The number of unanswered requests across all clients, and the total size of their payloads. */
   readonly requestsInWork: { count: number; bytes: number }
+  readonly fetchBuffers: FetchBuffers
   monotonicMs(): number
   after(delayMs: number, run: () => void): void
   /** The number of open client connections. */

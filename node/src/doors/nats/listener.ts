@@ -26,6 +26,7 @@ import type { EventLog } from '../../observe/log.ts'
 import { FairQueue } from '../../scheduling/fair-queue.ts'
 import { TimeShares } from '../../scheduling/time-shares.ts'
 import { parseAddress } from '../../text/address.ts'
+import { FetchBuffers } from '../common/fetch-buffers.ts'
 import { rationedLog } from '../common/rationed-log.ts'
 import { NatsConnection } from './connection.ts'
 import { type DoorContext, type DoorCounts, zeroCounts } from './door-context.ts'
@@ -147,6 +148,7 @@ export class NatsDoor {
       strangerLog: rationedLog(log, monotonicMs),
       counts: zeroCounts(),
       requestsInWork: { count: 0, bytes: 0 },
+      fetchBuffers: new FetchBuffers(),
       monotonicMs,
       after: (delayMs, run) => void options.host.setTimer(run, delayMs),
       clients: 0,

@@ -70,7 +70,8 @@ function handleRead(
   request: ApiRequest<'backup-read'>,
 ): ReplyTask<'backup-read'> {
   auditCopy(context, request)
-  return resultOf((resume) => context.backupSource.read(request.body, resume))
+  const { body, caller } = request
+  return resultOf((resume) => context.backupSource.read(body, resume, caller.allocateReply))
 }
 
 /**

@@ -35,9 +35,12 @@ function handleFetch(context: Context, request: ApiRequest<'fetch'>): undefined 
     const leader = leaderHint(context, fetch)
     const deleted = isDeleted(context, fetch.topicId)
     respond(deleted ? refused('QUORATE_UNKNOWN_TOPIC') : refusedFetch(leader))
-  } else if (!partition.send({ type: 'fetch', request: fetch, caller: request.caller, respond })) {
-    respond(refused('QUORATE_OVERLOADED'))
+    return
   }
+  const { caller } = request
+  const allocate = caller.allocateReply
+  if (!partition.send({ type: 'fetch', request: fetch, caller, allocate, respond }))
+    respond(refused('QUORATE_OVERLOADED'))
 }
 
 function refused(error: NonNullable<FetchReply['error']>): FetchReply {

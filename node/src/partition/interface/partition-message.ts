@@ -54,6 +54,8 @@ export interface FetchCommand {
   readonly type: 'fetch'
   readonly request: FetchRequest
   readonly caller: Caller
+  /** Provides the memory for batches that are read from the disk. Only the reply refers to it afterwards. */
+  readonly allocate?: Caller['allocateReply']
   respond(reply: FetchReply): void
 }
 

@@ -128,7 +128,8 @@ export class FetchService implements LeaderService {
         )
     }
     let inline = true
-    host.log.read({ offset }, { index: host.applied, bytes }, (error, _previous, entries) => {
+    const limit = { index: host.applied, bytes, allocate: command.allocate }
+    host.log.read({ offset }, limit, (error, _previous, entries) => {
       if (inline) answer(error, entries)
       else runLater(() => answer(error, entries))
     })

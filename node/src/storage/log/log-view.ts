@@ -28,6 +28,11 @@ export interface ReadLimit {
    * reuse it later.
    */
   readonly allocate?: ((byteLength: number) => Uint8Array) | undefined
+  /**
+   * Receives the returned entries with their headers, as views of what was read, so that they need not be encoded again.
+   * It is called just before the read ends, and only if the entries were read from a segment.
+   */
+  readonly verified?: ((bytes: Chunks) => void) | undefined
 }
 
 /** The callback of a log read. `previous` is the index, term and chain hash of the entry before `entries[0]`. */

@@ -89,7 +89,11 @@ export class EntryRing {
    * Returns the given entries in the format that they have on disk. With a loan, the result may consist of views of the
    * ring. The caller must list the copies from oldest to newest, and check with `has` that none has been overwritten.
    */
-  readEncoded(copies: readonly RingCopy[], loan?: MemoryLoan): Uint8Array[] {
+  readEncoded(
+    copies: readonly RingCopy[],
+    loan?: MemoryLoan,
+    allocateBytes: (byteLength: number) => Uint8Array = allocate,
+  ): Uint8Array[] {
     const [buffer, [first]] = [this.#buffer, copies]
     if (first === undefined) return []
     invariant(buffer !== undefined, 'a ring with copies has a buffer')
@@ -109,7 +113,7 @@ export class EntryRing {
     }
     views.push(buffer.subarray(from, to))
     if (loan !== undefined && this.#lend(loan, first.ringPosition)) return views
-    const bytes = allocate(byteLength)
+    const bytes = allocateBytes(byteLength)
     let usedBytes = 0
     for (const view of views) {
       bytes.set(view, usedBytes)

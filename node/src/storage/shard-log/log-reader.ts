@@ -2,7 +2,14 @@
 // segment through the gate for background IO. The header, payload and chain of every entry from
 // disk are verified, so damage never spreads to a peer or a reader. A read returns entries from
 // memory or from a single file, so it may return fewer than were requested.
-import { allocate, chunksOf, emptyChunks, QuorateError } from '@quorate/protocol'
+import {
+  allocate,
+  type Chunks,
+  chunksOf,
+  emptyChunks,
+  QuorateError,
+  sliceChunks,
+} from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import { invariant, required } from '../../observe/invariants.ts'
 import type { IoGate } from '../../scheduling/io-gate.ts'
@@ -45,6 +52,8 @@ const readPieceBytes = 1024 * 1024 + entryHeaderBytes
 const carefulPieceBytes = 4096
 /** The preferred minimum size of a read, which is about the distance between two index rows. */
 const smallestPieceBytes = 128 * 1024
+/** The fraction of its limit that a scan leaves unused, if filling it would take another read. */
+const spareShare = 1 / 4
 
 /** Describes a scan of a file: its byte range, the entries that it wants, and its limits. */
 interface Scan {
@@ -55,7 +64,7 @@ interface Scan {
   readonly previous: LogPoint
   readonly wanted: (entry: LogEntry) => boolean
   readonly limit: ReadLimit
-  /** Receives the place of the first entry that exceeded `limit.bytes`. */
+  /** Receives the place of the first entry that was left out because of `limit.bytes`. */
   readonly stopped?: ((row: IndexRow) => void) | undefined
 }
 
@@ -88,7 +97,7 @@ export class LogReader {
     if (first === undefined || index > limit.index || first.sizeBytes > limit.bytes)
       return { bytes: emptyChunks, count: 0 }
     const { copies, cached } = selectInMemory(log, index, limit)
-    const fromRing = log.owner.ring.readEncoded(copies, loan)
+    const fromRing = log.owner.ring.readEncoded(copies, loan, limit.allocate)
     const bytes = chunksOf(...fromRing, ...encodeEntries(cached).pieces)
     return { bytes, count: copies.length + cached.length }
   }
@@ -314,9 +323,14 @@ export class LogReader {
     const collector = new Collector(scan)
     let position = scan.from
     let pieceBytes = readPieceBytes
+    const blocks: Uint8Array[] = []
+    const end = (damage: ReadDamage | undefined): void => {
+      if (damage === undefined) scan.limit.verified?.(collector.storedIn(blocks))
+      done(damage, collector.previous, collector.entries)
+    }
     const next = (): void => {
       if (position >= scan.end) {
-        done(collector.atEnd(scanner.position), collector.previous, collector.entries)
+        end(collector.atEnd(scanner.position))
         return
       }
       // Also read the next header, which tells whether its entry still fits into the limit.
@@ -346,9 +360,11 @@ export class LogReader {
           into.fill(0, error === undefined ? read : 0)
           position += into.byteLength
           scanner.feed(into)
+          if (scan.limit.verified !== undefined) blocks.push(into)
           const outcome = collector.collect(scanner)
-          if (outcome === 'more') next()
-          else done(outcome, collector.previous, outcome === undefined ? collector.entries : [])
+          if (typeof outcome === 'object') done(outcome, collector.previous, [])
+          else if (outcome === undefined || collector.stopsNearLimit(scanner)) end(undefined)
+          else next()
         })
       }, position > scan.from)
     }
@@ -372,6 +388,8 @@ class Collector {
   previous: LogPoint
   #last: LogPoint
   #bytes = 0
+  /** Where the collected entries are in the file. Adjacent entries share a range, and an index block ends it. */
+  readonly #ranges: { readonly from: number; to: number }[] = []
   readonly #scan: Scan
 
   constructor(scan: Scan) {
@@ -401,9 +419,23 @@ class Collector {
       if (this.entries.length > 0 || wanted(entry)) {
         this.entries.push(entry)
         this.#bytes += entry.sizeBytes
+        const range = this.#ranges.at(-1)
+        if (range?.to === scanned.position) range.to = scanner.position
+        else this.#ranges.push({ from: scanned.position, to: scanner.position })
       } else this.previous = entry
       this.#last = entry
     }
+  }
+
+  /** Returns the bytes of the collected entries. `blocks` must be all that the scan has read. */
+  storedIn(blocks: readonly Uint8Array[]): Chunks {
+    const byteLength = blocks.reduce((sum, block) => sum + block.byteLength, 0)
+    const start = this.#scan.from
+    const pieces = this.#ranges.flatMap(
+      ({ from, to }) =>
+        sliceChunks({ pieces: blocks, byteLength }, from - start, to - start).pieces,
+    )
+    return { pieces, byteLength: this.#bytes }
   }
 
   /** Returns true if the header of the scanner's next entry shows that it exceeds the limit. */
@@ -411,17 +443,29 @@ class Collector {
     const header = this.entries.length > 0 ? scanner.peek() : undefined
     if (typeof header !== 'object' || header.type === indexBlockType) return false
     if (header.sizeBytes <= this.roomBytes) return false
-    const offsetBefore = this.entries.findLast(({ nextOffset }) => nextOffset >= 0)?.nextOffset
-    if (offsetBefore === undefined) return true
-    const { index, term, chain } = this.#last
-    this.#scan.stopped?.({
-      index: index + 1,
-      position: scanner.position,
-      appendTimeMs: header.appendTimeMs,
-      previous: { index, term, chain },
-      offsetBefore,
-    })
+    this.#markStop(scanner.position, header.appendTimeMs)
     return true
+  }
+
+  /**
+   * Returns true if a large scan is so near its limit that the rest is not worth another read. A first read of the limit's
+   * size falls a little short whenever it includes an index block.
+   */
+  stopsNearLimit(scanner: EntryScanner): boolean {
+    const last = this.entries.at(-1)
+    if (last === undefined || this.#bytes < smallestPieceBytes) return false
+    if (this.roomBytes >= this.#scan.limit.bytes * spareShare) return false
+    this.#markStop(scanner.position, last.appendTimeMs)
+    return true
+  }
+
+  /** Tells the scan where the next entry, or an index block before it, begins. */
+  #markStop(position: number, appendTimeMs: number): void {
+    const offsetBefore = this.entries.findLast(({ nextOffset }) => nextOffset >= 0)?.nextOffset
+    if (offsetBefore === undefined) return
+    const { index, term, chain } = this.#last
+    const previous = { index, term, chain }
+    this.#scan.stopped?.({ index: index + 1, position, appendTimeMs, previous, offsetBefore })
   }
 
   atEnd(position: number): ReadDamage | undefined {
@@ -500,7 +544,7 @@ function scanOf(
     end: sizeBytes,
     previous,
     wanted,
-    limit: { index, bytes: limit.bytes, allocate: limit.allocate },
+    limit: { ...limit, index },
     stopped: (next) => bookmarks.add(next),
   }
 }
