@@ -112,6 +112,8 @@ async function prepare(entrant: Entrant, target: Target, options: UnderLoadOptio
   await target.client.admin.createTopic(storedTopic, { partitions, replicas: 3 })
   entrant.storedBytes = await fill(target.cluster, target.client, options.storedBytes)
   await turn(target, unpaced, () => sleep(options.warmUpSeconds * 1000))
+  // The first run of a checkout's command fills Node's compile cache, which takes longer than a short backup.
+  await readCosts(target, join(options.dataFolder, 'under-load'))
 }
 
 async function measureRound(
