@@ -9,6 +9,7 @@ import {
   backUpCluster,
   type OnlineBackupOptions,
 } from '../src/online/online-backup.ts'
+import { partialSteps } from '../src/online/partial-steps.ts'
 
 export interface TestBackupOptions extends Partial<Omit<OnlineBackupOptions, 'host' | 'request'>> {
   readonly security?: LinkSecurity
@@ -54,7 +55,7 @@ export function startBackup(cluster: TestCluster, options: TestBackupOptions = {
   const request = around?.(core.requestNode) ?? core.requestNode
   const defaults = { bytesPerSecond: Number.POSITIVE_INFINITY, lock: { isHeld: () => true } }
   const stop = backUpCluster(
-    { ...defaults, ...options, disk, folder, host, request },
+    { ...defaults, ...options, partialSteps, disk, folder, host, request },
     (outcome) => {
       running.outcome = outcome
       core.close()

@@ -18,18 +18,12 @@ import type { Backup } from '../files/reader.ts'
 import { BackupWriter, type BackupWriterOptions, type FoundDamage } from '../files/writer.ts'
 import { lastPointName } from '../journal/names.ts'
 import { JournalPruning } from '../journal/pruning.ts'
-import { buildReport } from '../replay/build-report.ts'
-import { lacksHeldRecords, replayMetadata } from '../replay/replay.ts'
 import type { LogOrigin } from '../replay/report.ts'
-import { earlierLogs } from '../salvage/earlier-logs.ts'
-import {
-  type JournalLogsOptions,
-  type JournalUse,
-  storeJournalLogs,
-} from '../salvage/journal-logs.ts'
+import type { JournalLogsOptions, JournalUse } from '../salvage/journal-logs.ts'
 import { type BackupCut, type CutLog, type CutOptions, takeCut } from './cut.ts'
 import { committedIn, type ListedLog, type Listing, listedBytes, listLogs } from './listing.ts'
 import { type CopyTarget, copiesMax, retentionTriesMax } from './log-copy.ts'
+import type { PartialSteps } from './partial-steps.ts'
 import { ReusingCopy } from './reusing-copy.ts'
 import { BackupRun, type BackupRunOptions, giveUpMs, incomplete, retryMs } from './run.ts'
 import { Sources } from './sources.ts'
@@ -42,6 +36,8 @@ export interface OnlineBackupOptions
     BackupRunOptions {
   /** The rate at which each node is read. It may be Infinity. */
   readonly bytesPerSecond: number
+  /** It must be given if `partial` is true. */
+  readonly partialSteps?: PartialSteps | undefined
   /** What remains in the directory afterwards. By default all backups remain. */
   readonly keep?: Keep | undefined
   /** Called often, whenever the copy has got further or waits for uploads. `totalBytes` is an estimate. */
@@ -305,7 +301,12 @@ class OnlineBackup {
     return this.#publish(cut, shards, short)
   }
 
+  get #partialSteps(): PartialSteps {
+    return required(this.#options.partialSteps, 'only a partial backup has short logs')
+  }
+
   #keepBestPrefixes({ plan }: BackupCut, partitions: readonly ShardId[]): void {
+    const { earlierLogs, lacksHeldRecords, replayMetadata, storeJournalLogs } = this.#partialSteps
     const { disk, folder } = this.#writer
     const shards = [this.#copyOf(metadataShard).writer.finish()]
     const { topics } = replayMetadata({ disk, folder, manifest: { plan, shards } }).state
@@ -338,7 +339,8 @@ class OnlineBackup {
     }
     const { disk, folder } = this.#writer
     const source = { disk, folder, manifest: { plan, shards } }
-    const report = kind === 'salvaged' ? buildReport(source, originOf) : undefined
+    const report =
+      kind === 'salvaged' ? this.#partialSteps.buildReport(source, originOf) : undefined
     const replacedPoint = kind === 'salvaged' ? this.#replacedPoint : undefined
     const backup = this.#writer.publish({
       timeMs,

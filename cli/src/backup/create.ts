@@ -299,10 +299,14 @@ async function copyCluster(
   signal: AbortSignal,
 ): Promise<BackupResult> {
   const { backUpCluster } = await import('@quorate/backup/online/online-backup')
+  const partial = settings.partial && (await import('@quorate/backup/online/partial-steps'))
+  const { tuneForCopying } = await import('@quorate/node/runtime/v8-flags.io')
+  tuneForCopying()
   signal.throwIfAborted()
   const bar = progressBar()
   const options: OnlineBackupOptions = {
     ...settings,
+    partialSteps: partial ? partial.partialSteps : undefined,
     disk: settings.hasJournal ? reportingDisk(disk) : disk,
     folder,
     lock,

@@ -111,6 +111,19 @@ export function freezeYoungGeneration(): void {
     setFlagsFromString('--semi-space-growth-factor=1')
 }
 
+/**
+ * Makes full collections rarer in a command that copies many records. Its heap is small, so V8 would collect all of it
+ * for every 25 MB of buffers. Call it after the command's modules are loaded, because the compile cache is valid only
+ * for the flags with which it was written.
+ */
+export function tuneForCopying(): void {
+  if (!measuredVersion.test(process.versions.node)) return
+  setFlagsFromString('--external-memory-accounted-in-global-limit')
+  setFlagsFromString('--external-memory-max-growing-factor=4')
+  setFlagsFromString('--heap-growing-percent=300')
+  setFlagsFromString('--no-allocation-site-pretenuring')
+}
+
 let hasManyReplicas = false
 
 /** Sets `manyReplicasFlags` for the rest of the process, once `count` is large. Code that is already optimized stays so. */
