@@ -1,5 +1,6 @@
 // Runs the backup commands as an operator would, and measures their time, CPU time and peak memory. It needs Linux.
 import { type LocalCluster, quorateScript, runCommand } from '@quorate/cluster-tests'
+import { runtimeOf } from '../checkout.ts'
 
 export interface Measured {
   /** The time from the start of the process to its exit. */
@@ -36,7 +37,7 @@ async function measureScript(script: string, words: readonly string[]): Promise<
   const preload = ['--import', `data:text/javascript,${encodeURIComponent(printUsage)}`]
   const startMs = performance.now()
   const line = [...preload, script, ...words]
-  const { exitCode, stdout, stderr } = await runCommand(process.execPath, line, { timeoutMs })
+  const { exitCode, stdout, stderr } = await runCommand(runtimeOf(script), line, { timeoutMs })
   const seconds = (performance.now() - startMs) / 1000
   const [, peakKiB, microseconds] = /VmHWM:\s+(\d+).*\nCPU: (\d+)/.exec(stderr) ?? []
   if (exitCode !== 0 || peakKiB === undefined)

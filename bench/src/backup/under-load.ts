@@ -6,7 +6,7 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { PlannedCluster, quorateScript } from '@quorate/cluster-tests'
-import { type Checkout, checkDistinctNames, parseCheckout } from '../checkout.ts'
+import { type Checkout, checkDistinctNames, nodesOf, parseCheckout } from '../checkout.ts'
 import { progress, rotated, untilQuiet } from '../peers/peers.ts'
 import { pidsOf, signalAll } from '../process-usage.ts'
 import type { BenchmarkResult, ReportTable } from '../report.ts'
@@ -71,7 +71,7 @@ export async function backupUnderLoad(options: UnderLoadOptions): Promise<Benchm
   const entrants: Entrant[] = []
   try {
     for (const { name, script } of checkouts) {
-      const cluster = await PlannedCluster.start({ script })
+      const cluster = await PlannedCluster.start(nodesOf(script))
       const entrant = { name, script, cluster, storedBytes: 0, seconds: 0, pairs: [], costs: [] }
       entrants.push(entrant)
       await awake(entrant, options, (target) => prepare(entrant, target, options))

@@ -1,6 +1,7 @@
 // Counts what a piece of work costs the nodes of a cluster, from /proc, from V8 and from the nodes' metrics.
 import { readFileSync, rmSync } from 'node:fs'
 import { type LocalNode, PlannedCluster } from '@quorate/cluster-tests'
+import { nodesOf } from '../checkout.ts'
 import { kernelCounters, peakResidentBytes, pidsOf } from '../process-usage.ts'
 import type { HeapTotals } from './heap-preload.ts'
 
@@ -14,7 +15,7 @@ export function startCountedCluster(folder: string, script?: string): Promise<Pl
   const preload = new URL('./heap-preload.ts', import.meta.url).href
   return PlannedCluster.start({
     folder,
-    ...(script !== undefined && { script }),
+    ...(script !== undefined && nodesOf(script)),
     // The nodes inherit this process's options, so that a profiler's options reach them too.
     runtimeArguments: [...process.execArgv, '--trace-deopt', '--import', preload],
     environment: (data) => ({ HEAP_TOTALS_FILE: heapFileOf(data) }),

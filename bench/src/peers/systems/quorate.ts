@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import * as ownLibrary from '@quorate/client'
 import { differences, PlannedCluster, waitUntil } from '@quorate/cluster-tests'
-import { type Checkout, parseCheckout } from '../../checkout.ts'
+import { type Checkout, nodesOf, parseCheckout } from '../../checkout.ts'
 import { machine } from '../../machine.ts'
 import { pidsOf } from '../../process-usage.ts'
 import { killServers } from '../processes.ts'
@@ -49,7 +49,7 @@ export function checkoutForKafka(given: string): System {
   const start = async (folder: string): Promise<BrokerServers> => {
     const library = await libraryOf({ root })
     const { version } = JSON.parse(readFileSync(join(root, 'node/package.json'), 'utf8'))
-    const cluster = await PlannedCluster.start({ folder, script, kafka: true })
+    const cluster = await PlannedCluster.start({ folder, ...nodesOf(script), kafka: true })
     return withKafkaDoor(cluster, serversOf(cluster, library, version))
   }
   return { ...quorateForKafka, name, label: name, charted: false, start }
@@ -74,7 +74,7 @@ export function quorateCheckout(given: string): System {
   const start = async (folder: string): Promise<BrokerServers> => {
     const library = await libraryOf({ root })
     const { version } = JSON.parse(readFileSync(join(root, 'node/package.json'), 'utf8'))
-    return serversOf(await PlannedCluster.start({ folder, script }), library, version)
+    return serversOf(await PlannedCluster.start({ folder, ...nodesOf(script) }), library, version)
   }
   return { ...quorate, name, label: name, charted: false, start }
 }
