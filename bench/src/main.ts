@@ -27,7 +27,7 @@ const usage = `npm run bench -- WHAT [options]
   --seconds N   of each single run (default 5, 0.2 for security, 2 for peers and cost, and 1 for growth)
   --rounds N    of cost and python (default 3), of growth (default 1), of peers and kafka (default 5),
                 of backup (default 6), and of quotas (default 9)
-  --minutes N   of steady (default 10) and security (default 4)
+  --minutes N   of steady (default 10) and security (default 4), and of each turn of peers' part tail (default 1)
   --records N   of delay and timers (default 1000000), of python (default 10000), and of kafka (default 200000)
   --nodes N, --partitions N
                 of large-cluster (default 5 and 1000)
@@ -38,7 +38,7 @@ const usage = `npm run bench -- WHAT [options]
   --rate SIZE   backup: the --rate of the backups under load (default: that of the command)
   --systems A,B peers: any of quorate, jetstream, kafka, kafka-flush, bullmq and limit (default all)
                 kafka: any of quorate, kafka and kafka-flush (default all)
-  --parts A,B   peers: any of latency, load, drain, kill and disk (default: the first four)
+  --parts A,B   peers: any of latency, load, drain, kill, disk and tail (default: the first four)
                 kafka: any of records and transactions (default all)
                 cost: any of 200, 1000, load and drain (default all)
                 quotas: any of send, batches, http, kafka-send, consume and kafka-consume (default all)
@@ -177,6 +177,7 @@ function peersOptionsOf(
     systems: values.systems?.split(','),
     parts: values.parts?.split(','),
     checkouts: values.checkout,
+    tailSeconds: values.minutes === undefined ? undefined : 60 * Number(values.minutes),
     diskRate: values['disk-rate'] === undefined ? undefined : Number(values['disk-rate']),
   }
 }

@@ -42,6 +42,7 @@ export function newHistogram(): Histogram {
 export interface Percentiles {
   readonly p50Ms: number
   readonly p99Ms: number
+  readonly p999Ms: number
   readonly maxMs: number
   readonly count: number
 }
@@ -50,6 +51,7 @@ export function percentiles(histogram: Histogram): Percentiles {
   return {
     p50Ms: milliseconds(histogram.getValueAtPercentile(50)),
     p99Ms: milliseconds(histogram.getValueAtPercentile(99)),
+    p999Ms: milliseconds(histogram.getValueAtPercentile(99.9)),
     maxMs: milliseconds(histogram.maxValue),
     count: histogram.totalCount,
   }

@@ -1,8 +1,10 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { chartOf } from '../src/peers/chart/svg.ts'
 import { type Figures, type SystemResult, summary } from '../src/peers/figures.ts'
 import { fetchSeconds, producerRate } from '../src/peers/kafka-tools.ts'
 import type { BenchmarkTopic } from '../src/peers/system.ts'
+import { measureTail, slowSecondsTable } from '../src/peers/tail-latency.ts'
 import { measure } from '../src/peers/workload.ts'
 import type { Report } from '../src/report.ts'
 
@@ -67,4 +69,25 @@ test("a run of Kafka's tools gives a figure only if it covers all records", () =
   expect(fetchSeconds(consumed, 100)).toBe(0.25)
   expect(() => fetchSeconds(consumed, 101)).toThrow('did not read 101 records')
   expect(() => fetchSeconds([], 1)).toThrow()
+})
+
+test('a slow send is reported in the second in which it was due', async () => {
+  let sent = 0
+  const topic = {
+    send: async () => (++sent === 1001 ? sleep(300) : undefined),
+    stored: async () => sent,
+    close: async () => {},
+  }
+  const { figures, run } = await measureTail(topic, 1.002, 0)
+  expect(run.slowestMs).toHaveLength(2)
+  expect(run.slowestMs[1]).toBeGreaterThan(290)
+  expect(figures.tailMax).toBeGreaterThan(290)
+})
+
+test('the report lists the five slowest seconds of a run in the order of time', () => {
+  const slowestMs = [1, 400, 2, 100, 200, 500, 300]
+  const tailRuns = [{ startedAt: '', slowestMs, clientLateMs: [0, 390, 0, 1, 1, 1, 1] }]
+  expect(slowSecondsTable([system('quorate', [], { tailRuns })]).rows).toEqual([
+    ['quorate', '1', '1 s: 400 (390); 3 s: 100 (1); 4 s: 200 (1); 5 s: 500 (1); 6 s: 300 (1)'],
+  ])
 })

@@ -30,6 +30,14 @@ export const diskTitles = {
   devicePerRecord: ['Written to the device by the whole machine, per record', 'bytes'],
 } as const
 
+/** The figures of the part `tail`. */
+export const tailTitles = {
+  tailP50: ['p50 of a long run at 1,000/s', 'ms'],
+  tailP99: ['p99 of a long run at 1,000/s', 'ms'],
+  tailP999: ['p99.9 of a long run at 1,000/s', 'ms'],
+  tailMax: ['The slowest send of a long run at 1,000/s', 'ms'],
+} as const
+
 /** The figures of `peers` together with those that only the `kafka` benchmark has. */
 export const allTitles = {
   toolProduced: ['ProducerPerformance', 'records/s'],
@@ -38,6 +46,7 @@ export const allTitles = {
   parallelTransactions: ['Transactions of 16 producers', 'transactions/s'],
   ...figureTitles,
   ...diskTitles,
+  ...tailTitles,
   cpuPerConsumed: ['CPU of all servers per consumed record', 'µs'],
   cpuPerTransaction: ['CPU of all servers per transaction, with 16 producers', 'ms'],
 } as const
@@ -45,10 +54,21 @@ export const allTitles = {
 export type Figure = keyof typeof allTitles
 export type Figures = Partial<Record<Figure, number>>
 
+/** One turn of the part `tail`. Each array has one element for each second of the turn. */
+export interface TailRun {
+  readonly startedAt: string
+  /** The highest latency among the sends that were due in that second. */
+  readonly slowestMs: readonly number[]
+  /** The most by which the client was behind its schedule in that second. */
+  readonly clientLateMs: readonly number[]
+}
+
 export interface SystemResult extends Description {
   versions: string
   /** The figures of each round. The same index means the same round for every system. */
   readonly rounds: Figures[]
+  /** The course of the part `tail` in each round. */
+  tailRuns?: TailRun[]
   /** The error that ended the system's measurements. */
   failure?: string
 }

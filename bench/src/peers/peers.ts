@@ -18,6 +18,7 @@ import { jetStream } from './systems/jetstream.ts'
 import { kafka } from './systems/kafka.ts'
 import { limitProgram } from './systems/limit.ts'
 import { quorate, quorateCheckout } from './systems/quorate.ts'
+import { measureTail, slowSecondsTable } from './tail-latency.ts'
 import {
   allParts,
   defaultParts,
@@ -41,6 +42,8 @@ export interface PeersOptions {
   readonly checkouts?: readonly string[] | undefined
   /** The limit of each server's disk in the part `disk`, in MB/s. */
   readonly diskRate?: number | undefined
+  /** The length of each turn of the part `tail`. */
+  readonly tailSeconds?: number | undefined
 }
 
 interface Entrant {
@@ -57,6 +60,7 @@ interface Entrant {
 
 /** The rate of a common cloud volume, in MB/s. */
 const defaultDiskRate = 125
+const defaultTailSeconds = 60
 const knownSystems = [quorate, jetStream, kafka(false), kafka(true), bullMq, limitProgram]
 
 export async function peers(options: PeersOptions): Promise<BenchmarkResult> {
@@ -82,6 +86,7 @@ export async function peers(options: PeersOptions): Promise<BenchmarkResult> {
         sendOnLimitedDisk(topic, pids, disk, seconds),
       )
     }
+    if (parts.includes('tail')) await runTailRounds(entrants, options)
     // The kills come last, because a restarted server has lost its warm-up.
     for (let round = 0; round < kills; round += 1) {
       for (const entrant of rotated(entrants, round)) {
@@ -99,7 +104,10 @@ export async function peers(options: PeersOptions): Promise<BenchmarkResult> {
     ? ` On the limited disks, cgroup v${cgroups.version} allows each server ${diskRate} MB/s.`
     : ''
   const place = `The servers of one system and its client share the machine.${limits}`
-  return { tables: summary(systems), raw: { systems }, place }
+  const tables = [...summary(systems), slowSecondsTable(systems)].filter(
+    ({ rows }) => rows.length > 0,
+  )
+  return { tables, raw: { systems }, place }
 }
 
 /**
@@ -149,12 +157,30 @@ async function runRounds(
   }
 }
 
+/** Runs the rounds of the part `tail`, which records the course of each turn besides its figures. */
+async function runTailRounds(entrants: readonly Entrant[], options: PeersOptions): Promise<void> {
+  const { rounds, seconds, tailSeconds = defaultTailSeconds } = options
+  for (let round = 0; round < rounds; round += 1) {
+    for (const entrant of rotated(entrants, round)) {
+      const work = (topic: BenchmarkTopic) => measureTail(topic, tailSeconds, seconds)
+      const outcome = await turn(entrant, work, seconds)
+      if (outcome === undefined) continue
+      record(entrant, round, outcome.figures)
+      entrant.result.tailRuns = [...(entrant.result.tailRuns ?? []), outcome.run]
+    }
+  }
+}
+
 function newEntrant(system: System, options: PeersOptions): Entrant {
   return {
     system,
     result: { ...system, versions: '', rounds: [] },
     folder: join(options.dataFolder, system.name),
-    turnSecondsMax: 60 + 15 * options.seconds + 6 * options.warmUpSeconds,
+    turnSecondsMax:
+      60 +
+      15 * options.seconds +
+      6 * options.warmUpSeconds +
+      (options.tailSeconds ?? defaultTailSeconds),
     topics: 0,
   }
 }
@@ -196,18 +222,18 @@ async function warmUp(
 }
 
 /** Gives a system the machine and a new topic. Its servers get up to half of `seconds` to come to rest. */
-function turn(
+function turn<Result>(
   entrant: Entrant,
-  work: (topic: BenchmarkTopic, pids: number[]) => Promise<Figures>,
+  work: (topic: BenchmarkTopic, pids: number[]) => Promise<Result>,
   seconds: number,
-): Promise<Figures | undefined> {
+): Promise<Result | undefined> {
   return awake(entrant, async (servers) => {
-    const figures = await withTopic(entrant, async (topic, pids) => {
+    const result = await withTopic(entrant, async (topic, pids) => {
       await untilQuiet(pids, seconds / 2)
       return work(topic, pids)
     })
     await untilQuiet(servers.pids(), seconds / 2)
-    return figures
+    return result
   })
 }
 

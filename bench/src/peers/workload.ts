@@ -8,8 +8,8 @@ import type { Figures } from './figures.ts'
 import type { BenchmarkTopic } from './system.ts'
 
 export const defaultParts = ['latency', 'load', 'drain', 'kill'] as const
-/** `disk` runs only on request, because it needs root. */
-export const allParts = [...defaultParts, 'disk'] as const
+/** `disk` and `tail` run only on request, because the first needs root and the second takes long. */
+export const allParts = [...defaultParts, 'disk', 'tail'] as const
 export type WorkloadPart = (typeof allParts)[number]
 
 const inFlight = 2000
@@ -131,12 +131,14 @@ export async function writeGap(topic: BenchmarkTopic, single: boolean): Promise<
 /**
  * Sends on a fixed schedule, without waiting for acknowledgements. Latency counts from the call, or from
  * `timerSlackMs` after the scheduled time if the call is later than that. A stalled client therefore cannot hide a
- * delay, while the timer's own error, which is as large as the latencies, stays out.
+ * delay, while the timer's own error, which is as large as the latencies, stays out. `acknowledged` gets each
+ * send's number and latency, and the time by which its call was behind the schedule.
  */
 export async function sendAtRate(
   topic: Pick<BenchmarkTopic, 'send' | 'sendPromptly'>,
   perSecond: number,
   seconds: number,
+  acknowledged?: (index: number, latencyMs: number, lateMs: number) => void,
 ): Promise<Percentiles> {
   const send = topic.sendPromptly ?? topic.send
   const histogram = newHistogram()
@@ -147,9 +149,12 @@ export async function sendAtRate(
     const dueMs = startMs + (1000 * index) / perSecond
     const waitMs = dueMs - performance.now()
     if (waitMs > 0) await sleep(waitMs)
-    const fromMs = Math.min(performance.now(), dueMs + timerSlackMs)
-    const record = (): void =>
-      histogram.recordValue(Math.max(1, Math.round(1000 * (performance.now() - fromMs))))
+    const lateMs = performance.now() - dueMs
+    const record = (): void => {
+      const latencyMs = performance.now() - dueMs - Math.min(lateMs, timerSlackMs)
+      histogram.recordValue(Math.max(1, Math.round(1000 * latencyMs)))
+      acknowledged?.(index, latencyMs, lateMs)
+    }
     sends.push(send().then(record, (error) => failures.push(error)))
   }
   await Promise.all(sends)
