@@ -74,8 +74,10 @@ export {
 export { failedAttempt } from './bodies/trace-bodies.ts'
 export { transactionSummary } from './bodies/transaction-bodies.ts'
 export { type UserUsage, userUsage } from './bodies/user-usage-bodies.ts'
-export { crc32cBetween, useNativeCrc32c } from './bytes/crc32c.ts'
+export { copyHead } from './bytes/chunks.ts'
+export { crc32cBetween, crc32cOfRange, useNativeCrc32c } from './bytes/crc32c.ts'
 export { hex32 } from './bytes/hex.ts'
+export { shortList, takeFirst } from './bytes/short-list.ts'
 export { readUtf8, utf8Bytes } from './bytes/utf8.ts'
 export {
   skipField,

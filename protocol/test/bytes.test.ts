@@ -21,6 +21,24 @@ describe('64-bit fields as Numbers', () => {
     )
   })
 
+  test.each([
+    0,
+    2 ** 31 - 1,
+    2 ** 31,
+    2 ** 32 - 1,
+    2 ** 32,
+    -1,
+    -(2 ** 31),
+    -(2 ** 31) - 1,
+    -(2 ** 32),
+  ])('keep the value %i, at which the halves change', (value) => {
+    const ours = view()
+    ours.setBigInt64(0, BigInt(value))
+    expect(readInt64(ours, 0)).toBe(value)
+    if (value >= 0) expect(readUint64(ours, 0)).toBe(value)
+    else expect(() => readUint64(ours, 0)).toThrow(RangeError)
+  })
+
   test('are refused beyond 2^53 - 1 when read and when written', () => {
     for (const value of [limit + 1, -limit - 1, 1.5, Number.NaN]) {
       expect(() => writeInt64(view(), 0, value)).toThrow(RangeError)

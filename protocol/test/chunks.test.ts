@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { copyHead } from '../src/bytes/chunks.ts'
 import { PieceGatherer } from '../src/bytes/piece-gatherer.ts'
 import { ChunkCursor, chunksOf, emptyChunks, joinChunks, sliceChunks } from '../src/index.ts'
 import { bytes, cutAt, cuts } from './arbitraries.ts'
@@ -18,6 +19,20 @@ describe('chunks', () => {
     )
     expect(() => sliceChunks(chunksOf(new Uint8Array(2)), 1, 3)).toThrow(RangeError)
     expect(() => sliceChunks(chunksOf(new Uint8Array(2)), -1)).toThrow(RangeError)
+  })
+
+  test('a copied head has the bytes of the joined slice', () => {
+    fc.assert(
+      fc.property(bytes(60), cuts, fc.nat(), fc.nat(), (whole, places, a, b) => {
+        const start = a % (whole.length + 1)
+        for (const source of [whole, cutAt(whole, places)]) {
+          const head = new Uint8Array(b % (whole.length - start + 1))
+          copyHead(source, start, head)
+          expect(head).toEqual(whole.slice(start, start + head.length))
+        }
+      }),
+      { numRuns: 200 },
+    )
   })
 
   test('a cursor gives the bytes in order, by reference, and never past the end', () => {

@@ -30,6 +30,14 @@ describe('the writer', () => {
     )
   })
 
+  test.each([0, 9, 10, 99, 100, 511, 512, 1000, 100_000])('states a size of %i bytes', (size) => {
+    const body = 'x'.repeat(size)
+    const message = natsWriter.msg('grüße', '1', 'ü', utf8(body), chunksOf(utf8(body)))
+    const expected = `HMSG grüße 1 ü ${size} ${2 * size}\r\n${body}${body}\r\n`
+    expect(text(joinChunks(message))).toBe(expected)
+    expect(message.byteLength).toBe(Buffer.byteLength(expected))
+  })
+
   test('makes one piece of a small message and refers to a large payload', () => {
     expect(natsWriter.pub('a', 'r', undefined, chunksOf(utf8('x'), utf8('y'))).pieces).toHaveLength(
       1,

@@ -12,7 +12,7 @@ export function writeUint64(view: DataView, position: number, value: number): vo
 
 /** Reads a big-endian uint64. Throws RangeError if it exceeds 2^53 - 1. */
 export function readUint64(view: DataView, position: number): number {
-  const value = view.getUint32(position) * high + view.getUint32(position + 4)
+  const value = joinHalves(view.getUint32(position), view.getUint32(position + 4))
   if (value > Number.MAX_SAFE_INTEGER) throw new RangeError('integer above 2^53 - 1')
   return value
 }
@@ -26,9 +26,17 @@ export function writeInt64(view: DataView, position: number, value: number): voi
 
 /** Reads a big-endian int64. Throws RangeError if it is outside ±(2^53 - 1). */
 export function readInt64(view: DataView, position: number): number {
-  const value = view.getInt32(position) * high + view.getUint32(position + 4)
+  const value = joinHalves(view.getInt32(position), view.getUint32(position + 4))
   if (!Number.isSafeInteger(value)) throw new RangeError('integer outside of ±(2^53 - 1)')
   return value
+}
+
+/**
+ * Returns `upper * 2^32 + lower`. A small result avoids the multiplication, after which V8 would treat it as a
+ * floating-point number. Every object field that has once held such a number then needs an allocation of its own.
+ */
+export function joinHalves(upper: number, lower: number): number {
+  return upper === (lower | 0) >> 31 ? lower | 0 : upper * high + lower
 }
 
 export function viewOf(bytes: Uint8Array): DataView {

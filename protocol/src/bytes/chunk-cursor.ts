@@ -3,6 +3,7 @@
 
 import type { Chunks } from './chunks.ts'
 import { emptyChunks, joinChunks } from './chunks.ts'
+import { shortList } from './short-list.ts'
 
 export class ChunkCursor {
   readonly #pieces: readonly Uint8Array[]
@@ -27,7 +28,7 @@ export class ChunkCursor {
     }
     if (byteLength === 0) return emptyChunks
     this.#remaining -= byteLength
-    const pieces: Uint8Array[] = []
+    const pieces = shortList<Uint8Array>()
     let wanted = byteLength
     while (wanted > 0) {
       const piece = this.#pieces[this.#index]!
@@ -48,7 +49,13 @@ export class ChunkCursor {
 
   /** Returns the next bytes in one buffer. They are copied only if they span several pieces. */
   takeJoined(byteLength: number): Uint8Array {
-    return joinChunks(this.take(byteLength))
+    const piece = this.#pieces[this.#index]
+    const start = this.#within
+    if (piece === undefined || byteLength <= 0 || start + byteLength >= piece.byteLength)
+      return joinChunks(this.take(byteLength))
+    this.#remaining -= byteLength
+    this.#within += byteLength
+    return piece.subarray(start, this.#within)
   }
 
   /** Like `takeJoined`, but does not advance the cursor. */

@@ -2,6 +2,8 @@
 // the disk and the peers in this form, so they need not be copied: a buffer read from a socket is passed by
 // reference until a vectored write sends or stores it.
 
+import { shortList } from './short-list.ts'
+
 /** Immutable list of byte pieces with their total length. */
 export interface Chunks {
   readonly pieces: readonly Uint8Array[]
@@ -25,7 +27,7 @@ export function sliceChunks(
   if (start < 0 || end > chunks.byteLength || start > end) {
     throw new RangeError(`slice ${start}..${end} of ${chunks.byteLength} bytes`)
   }
-  const pieces: Uint8Array[] = []
+  const pieces = shortList<Uint8Array>()
   let position = 0
   for (const piece of chunks.pieces) {
     const from = Math.max(start - position, 0)
@@ -37,6 +39,24 @@ export function sliceChunks(
     if (position >= end) break
   }
   return { pieces, byteLength: end - start }
+}
+
+/**
+ * Fills `target` with the bytes from `start` on, of which there must be enough. It creates no views, so it suits a header
+ * of a few dozen bytes.
+ */
+export function copyHead(bytes: Chunks | Uint8Array, start: number, target: Uint8Array): void {
+  if (bytes instanceof Uint8Array) {
+    for (let at = 0; at < target.length; at++) target[at] = bytes[start + at]!
+    return
+  }
+  let from = start
+  for (let index = 0, filled = 0; filled < target.length; index++) {
+    const piece = bytes.pieces[index]!
+    const to = Math.min(piece.length, from + target.length - filled)
+    for (let at = from; at < to; at++) target[filled++] = piece[at]!
+    from = Math.max(from - piece.length, 0)
+  }
 }
 
 /** Returns the bytes in one buffer, copying them if there are several pieces. Use it for small data. */

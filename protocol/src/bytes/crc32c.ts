@@ -78,9 +78,9 @@ export function softwareCrc32c(
 
 /** Returns the CRC. To continue a checksum, pass the CRC of the preceding bytes as `previous`. */
 export function crc32c(bytes: Uint8Array | Chunks, previous = 0): number {
-  if (bytes instanceof Uint8Array) return one(bytes, previous)
+  if (bytes instanceof Uint8Array) return crc32cOfRange(bytes, 0, bytes.length, previous)
   let crc = previous
-  for (const piece of bytes.pieces) crc = one(piece, crc)
+  for (const piece of bytes.pieces) crc = crc32cOfRange(piece, 0, piece.length, crc)
   return crc
 }
 
@@ -89,20 +89,15 @@ export function crc32cBetween({ pieces }: Chunks, from: number, to: number): num
   let crc = 0
   for (let index = 0, start = 0; start < to && index < pieces.length; index++) {
     const piece = pieces[index]!
-    const first = Math.max(from - start, 0)
-    const end = Math.min(to - start, piece.length)
-    crc =
-      end - first < nativeFromBytes
-        ? softwareCrc32c(piece, crc, first, end)
-        : one(piece.subarray(first, end), crc)
+    crc = crc32cOfRange(piece, Math.max(from - start, 0), Math.min(to - start, piece.length), crc)
     start += piece.length
   }
   return crc
 }
 
-function one(bytes: Uint8Array, previous: number): number {
-  if (nativeCrc32c === undefined || bytes.length < nativeFromBytes) {
-    return softwareCrc32c(bytes, previous)
-  }
-  return nativeCrc32c(bytes, previous)
+/** Works like `crc32c` for the bytes of one buffer from `from` up to `to`. It creates no view of a short range. */
+export function crc32cOfRange(bytes: Uint8Array, from: number, to: number, previous = 0): number {
+  if (nativeCrc32c === undefined || to - from < nativeFromBytes)
+    return softwareCrc32c(bytes, previous, from, to)
+  return nativeCrc32c(to - from === bytes.length ? bytes : bytes.subarray(from, to), previous)
 }

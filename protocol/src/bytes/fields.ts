@@ -4,7 +4,7 @@
 
 import { Buffer } from 'node:buffer'
 import { QuorateError } from '../errors/error.ts'
-import { allocate, viewOf, writeInt64, writeUint64 } from './bytes.ts'
+import { allocate, joinHalves, viewOf, writeInt64, writeUint64 } from './bytes.ts'
 import { type Chunks, joinChunks } from './chunks.ts'
 import { readUtf8, utf8ByteLength, writeUtf8 } from './utf8.ts'
 
@@ -91,7 +91,8 @@ export class FieldWriter {
 
   /** Returns the written bytes without copying them. The writer must not be used afterwards. */
   finish(): Uint8Array {
-    return this.#bytes.subarray(0, this.#position)
+    const bytes = this.#bytes
+    return this.#position === bytes.length ? bytes : bytes.subarray(0, this.#position)
   }
 
   /** Reserves space and returns its position. It may replace `#bytes` and `#view`, so call it before reading them. */
@@ -143,9 +144,7 @@ export class FieldReader {
 
   uint64(): number {
     const start = this.#advance(8)
-    const upper = this.#view.getUint32(start)
-    const lower = this.#view.getUint32(start + 4)
-    return upper === 0 ? lower : safeInteger(upper, lower)
+    return safeInteger(this.#view.getUint32(start), this.#view.getUint32(start + 4))
   }
 
   int64(): number {
@@ -192,7 +191,7 @@ export class FieldReader {
 
 /** Joins the halves of a 64-bit integer, and throws if a Number cannot hold it exactly. */
 function safeInteger(upper: number, lower: number): number {
-  const value = upper * 2 ** 32 + lower
+  const value = joinHalves(upper, lower)
   if (Number.isSafeInteger(value)) return value
   throw new QuorateError('QUORATE_INVALID_REQUEST', 'integer above 2^53 - 1')
 }

@@ -3,13 +3,14 @@
 
 import type { Chunks } from './chunks.ts'
 import { emptyChunks } from './chunks.ts'
+import { shortList } from './short-list.ts'
 
 /** Pieces smaller than this are merged by copying, which is cheaper than passing each one to every later write. */
 export const smallPieceBytes: number = 512
 const slabBytes = 4096
 
 export class PieceGatherer {
-  #pieces: Uint8Array[] = []
+  #pieces: Uint8Array[] = shortList()
   #byteLength = 0
   /** The buffer for merging small pieces. Invariant: if it is set, the last piece is its first `#slabUsed` bytes. */
   #slab: Uint8Array | undefined
@@ -48,7 +49,7 @@ export class PieceGatherer {
   finish(): Chunks {
     if (this.#byteLength === 0) return emptyChunks
     const gathered = { pieces: this.#pieces, byteLength: this.#byteLength }
-    this.#pieces = []
+    this.#pieces = shortList()
     this.#byteLength = 0
     this.#slab = undefined
     return gathered

@@ -23,6 +23,7 @@ import type { LeaderHint } from '../bodies/topic-bodies.ts'
 import { ChunkCursor } from '../bytes/chunk-cursor.ts'
 import type { Chunks } from '../bytes/chunks.ts'
 import { FieldReader, FieldWriter } from '../bytes/fields.ts'
+import { shortList } from '../bytes/short-list.ts'
 import { maxDetailLength, maxWriteItems } from '../common/limits.ts'
 import type { ErrorCode } from '../errors/error.ts'
 import { errorByCode, errorByNumber, QuorateError } from '../errors/error.ts'
@@ -110,18 +111,20 @@ export function encodeWriteRequest(items: readonly WriteItem[]): Chunks {
   head.uint8(version)
   head.uint8(0)
   head.uint16(items.length)
-  const pieces: Uint8Array[] = []
-  let byteLength = 0
   for (const { topicId, partition, batch, bundle } of items) {
     head.uint32(bundle ? kindBundle : kindBatch)
     head.uint32(partition)
     head.uint64(topicId)
     head.uint32(batch.byteLength)
+  }
+  const pieces = shortList<Uint8Array>()
+  pieces.push(head.finish())
+  let { byteLength } = head
+  for (const { batch } of items) {
     for (const piece of batch.pieces) pieces.push(piece)
     byteLength += batch.byteLength
   }
-  const first = head.finish()
-  return { pieces: [first, ...pieces], byteLength: first.byteLength + byteLength }
+  return { pieces, byteLength }
 }
 
 /** Decodes a `write` request, or throws QUORATE_INVALID_REQUEST. The batches are views of `bytes`, not copies. */
@@ -129,7 +132,8 @@ export function decodeWriteRequest(bytes: Chunks | Uint8Array): WriteItem[] {
   const cursor = new ChunkCursor(bytes)
   const count = readCount(readerOf(cursor, 4))
   const fields = readerOf(cursor, count * itemBytes)
-  const heads: { kind: number; topicId: number; partition: number; byteLength: number }[] = []
+  const bodyBytes = cursor.remaining
+  const items = shortList<WriteItem>()
   let batchBytes = 0
   for (let index = 0; index < count; index++) {
     const kind = fields.uint32()
@@ -138,15 +142,13 @@ export function decodeWriteRequest(bytes: Chunks | Uint8Array): WriteItem[] {
     const topicId = fields.uint64()
     const byteLength = fields.uint32()
     batchBytes += byteLength
-    heads.push({ kind, topicId, partition, byteLength })
-  }
-  if (batchBytes !== cursor.remaining) {
-    throw invalid(`${cursor.remaining} bytes of batches instead of ${batchBytes}`)
-  }
-  return heads.map(({ kind, topicId, partition, byteLength }) => {
+    if (batchBytes > bodyBytes) continue
     const item = { topicId, partition, batch: cursor.take(byteLength) }
-    return kind === kindBundle ? { ...item, bundle: true } : item
-  })
+    items.push(kind === kindBundle ? { ...item, bundle: true } : item)
+  }
+  if (batchBytes !== bodyBytes)
+    throw invalid(`${bodyBytes} bytes of batches instead of ${batchBytes}`)
+  return items
 }
 
 export function encodeWriteReply(results: readonly WriteResult[]): Chunks {
@@ -176,7 +178,7 @@ export function encodeWriteReply(results: readonly WriteResult[]): Chunks {
 export function decodeWriteReply(bytes: Chunks | Uint8Array): WriteResult[] {
   const fields = readerOf(new ChunkCursor(bytes), bytes.byteLength)
   const count = readCount(fields)
-  const results: WriteResult[] = []
+  const results = shortList<WriteResult>()
   for (let index = 0; index < count; index++) {
     const flags = fields.uint8()
     readZero(fields.uint8())
@@ -185,6 +187,10 @@ export function decodeWriteReply(bytes: Chunks | Uint8Array): WriteResult[] {
     const topicId = fields.uint64()
     const offset = fields.int64()
     const duplicate = (flags & flagDuplicate) !== 0
+    if (number === 0 && (flags & ~flagDuplicate) === 0) {
+      results.push({ topicId, partition, offset, duplicate })
+      continue
+    }
     const optional = readOptional(fields, flags & ~(flagDuplicate | flagReceipts), number)
     const result = { topicId, partition, offset, duplicate, ...optional }
     results.push(flags & flagReceipts ? { ...result, bundle: readBundleResult(fields) } : result)

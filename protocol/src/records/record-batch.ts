@@ -14,8 +14,9 @@
 
 import { allocate, readInt64, viewOf, writeInt64 } from '../bytes/bytes.ts'
 import { ChunkCursor } from '../bytes/chunk-cursor.ts'
-import { type Chunks, joinChunks, sliceChunks } from '../bytes/chunks.ts'
-import { crc32c } from '../bytes/crc32c.ts'
+import { type Chunks, copyHead, sliceChunks } from '../bytes/chunks.ts'
+import { crc32c, crc32cBetween, crc32cOfRange } from '../bytes/crc32c.ts'
+import { shortList } from '../bytes/short-list.ts'
 import {
   maxBatchBytes,
   maxBatchRecords,
@@ -82,19 +83,15 @@ const at = {
  */
 export function readBatchHeader(bytes: Chunks | Uint8Array, position = 0): BatchHeader {
   if (position + batchHeaderBytes > bytes.byteLength) throw corrupt('header is cut off')
-  return parseHeader(headerBytes(bytes, position))
+  copyHead(bytes, position, scratch)
+  return parseHeader(scratchView)
 }
 
-function headerBytes(bytes: Chunks | Uint8Array, position: number): Uint8Array {
-  const end = position + batchHeaderBytes
-  if (bytes instanceof Uint8Array) return bytes.subarray(position, end)
-  const first = bytes.pieces[0]!
-  if (end <= first.byteLength) return first.subarray(position, end)
-  return joinChunks(sliceChunks(bytes, position, end))
-}
+/** A header is read and stamped in this buffer, because copying its 61 bytes costs less than creating views of them. */
+const scratch = new Uint8Array(batchHeaderBytes)
+const scratchView = viewOf(scratch)
 
-function parseHeader(bytes: Uint8Array): BatchHeader {
-  const view = viewOf(bytes)
+function parseHeader(view: DataView): BatchHeader {
   if (view.getInt8(at.magic) !== magic) throw corrupt(`magic ${view.getInt8(at.magic)}`)
   const attributes = view.getInt16(at.attributes)
   const header: BatchHeader = {
@@ -285,9 +282,10 @@ function checkBatch(
     throw corrupt(`${header.recordCount} records in ${recordBytes} bytes`)
   }
   checkProducer(header)
-  const covered =
-    bytes instanceof Uint8Array ? bytes.subarray(batchCrcFrom) : sliceChunks(bytes, batchCrcFrom)
-  const crc = crc32c(covered)
+  const crc =
+    bytes instanceof Uint8Array
+      ? crc32cOfRange(bytes, batchCrcFrom, bytes.length)
+      : crc32cBetween(bytes, batchCrcFrom, bytes.byteLength)
   if (crc !== header.crc)
     throw corrupt(`CRC ${crc.toString(16)} instead of ${header.crc.toString(16)}`)
   return header
@@ -326,16 +324,20 @@ function checkProducer({ producerId, producerEpoch, baseSequence }: BatchHeader)
 
 /** Sets the base offset and leader epoch, which the CRC does not cover. Only the header is copied. */
 export function stampBatch(bytes: Chunks, baseOffset: number, leaderEpoch: number): Chunks {
+  const { byteLength } = bytes
+  if (byteLength < batchHeaderBytes) throw new RangeError(`a batch of ${byteLength} bytes`)
+  copyHead(bytes, 0, scratch)
+  stampInPlace(scratchView, 0, baseOffset, leaderEpoch)
   const header = allocate(batchHeaderBytes)
-  const cursor = new ChunkCursor(bytes)
-  let position = 0
-  for (const piece of cursor.take(batchHeaderBytes).pieces) {
-    header.set(piece, position)
-    position += piece.byteLength
+  header.set(scratch)
+  const pieces = shortList<Uint8Array>()
+  pieces.push(header)
+  let skipped = batchHeaderBytes
+  for (const piece of bytes.pieces) {
+    if (skipped < piece.length) pieces.push(skipped === 0 ? piece : piece.subarray(skipped))
+    skipped = Math.max(skipped - piece.length, 0)
   }
-  stampInPlace(viewOf(header), 0, baseOffset, leaderEpoch)
-  const rest = cursor.take(cursor.remaining)
-  return { pieces: [header, ...rest.pieces], byteLength: bytes.byteLength }
+  return { pieces, byteLength }
 }
 
 /** Like `stampBatch`, but modifies the batch at `position`. The caller must own the bytes. */
@@ -360,7 +362,7 @@ export function splitBatches(bytes: Chunks | Uint8Array): SplitBatch[] {
   const batches: SplitBatch[] = []
   while (cursor.remaining > 0) {
     if (cursor.remaining < batchHeaderBytes) throw corrupt('header is cut off')
-    const header = parseHeader(cursor.peekJoined(batchHeaderBytes))
+    const header = readBatchHeader(cursor.peekJoined(batchHeaderBytes))
     if (header.byteLength > cursor.remaining) {
       throw corrupt(`${cursor.remaining} bytes instead of ${header.byteLength}`)
     }
