@@ -3,6 +3,7 @@
 // on disk. step.ts calls this file, and the host's storage carries out the requests.
 import type { Raft } from './raft.ts'
 import { holesCut } from './recovery.ts'
+import { shortList, takeFirst } from './short-list.ts'
 import type {
   AppendReply,
   HardState,
@@ -245,7 +246,7 @@ export function onStored<Entry extends RaftEntry>(raft: Raft<Entry>, id: number)
   const { persists, log } = raft
   const { outstanding } = persists
   while (outstanding.length > 0 && (outstanding[0] as Outstanding).id <= id) {
-    const done = outstanding.shift() as Outstanding
+    const done = takeFirst(outstanding) as Outstanding
     if (done.lastIndex > log.stable) log.stable = done.lastIndex
   }
   if (persists.hardStateId <= id) persists.hardStateId = 0
@@ -254,7 +255,7 @@ export function onStored<Entry extends RaftEntry>(raft: Raft<Entry>, id: number)
 
 /** Sends the replies that waited for request `id`. Of several acks, only the highest is sent. */
 function release<Entry extends RaftEntry>(raft: Raft<Entry>, id: number): void {
-  const waiting: Held[] = []
+  const waiting = shortList<Held>()
   let ack: Held | undefined
   for (const held of raft.persists.held) {
     if (held.id > id) waiting.push(held)

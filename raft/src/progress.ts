@@ -1,7 +1,9 @@
 // Tracks what a leader knows about one peer: how far the peer's log matches, which appends are in
 // flight, and when the peer last replied. This file decides when the next append may be sent, and
 // replication.ts builds and sends it.
+
 import type { Fence } from './fence.ts'
+import { takeFirst } from './short-list.ts'
 import { SnapshotTransfer } from './snapshot-transfer.ts'
 import type { LogPoint, RaftOptions, ReplicaId } from './types.ts'
 
@@ -161,8 +163,8 @@ export class Progress {
     }
     this.next = Math.max(this.next, this.reached + 1)
     while (this.sizes.length > 0 && (this.lastIndexes[0] as number) <= this.reached) {
-      this.lastIndexes.shift()
-      const sizeBytes = this.sizes.shift() as number
+      takeFirst(this.lastIndexes)
+      const sizeBytes = takeFirst(this.sizes) as number
       this.inflightBytes -= sizeBytes
       this.readBackWindowBytes += windowGrowth * sizeBytes
     }

@@ -27,6 +27,7 @@ import {
 import { onLiveness, wakeIfNeeded } from './rest.ts'
 import { becomeFollower } from './role.ts'
 import { onHoleReply, onHoleRequest, onLost, resumeRound } from './round.ts'
+import { shortList } from './short-list.ts'
 import { onInstall, onSnapshot } from './snapshot-receiver.ts'
 import { onTransfer } from './transfer.ts'
 import type {
@@ -56,7 +57,7 @@ export function step<Entry extends RaftEntry>(
   input: RaftInput<Entry>,
   nowMs: number,
 ): RaftEffect<Entry>[] {
-  const effects: RaftEffect<Entry>[] = []
+  const effects = shortList<RaftEffect<Entry>>()
   if (raft.halted) return effects
   raft.effects = effects
   raft.persists.open = undefined
