@@ -14,7 +14,9 @@ export class Mailbox {
   private ring: unknown[] = new Array(smallestRing)
   private mask = smallestRing - 1
   private head = 0
+  /** The messages that the actor has sent to itself. Only the first `laterCount` slots are in use. */
   private later: unknown[] = []
+  private laterCount = 0
   /** The number of messages in the ring, not counting those in `later`. */
   size = 0
 
@@ -23,7 +25,7 @@ export class Mailbox {
   }
 
   get waiting(): number {
-    return this.size + this.later.length
+    return this.size + this.laterCount
   }
 
   /** True if enough messages are waiting that a simulation may pretend that the mailbox is full. */
@@ -33,7 +35,7 @@ export class Mailbox {
 
   /** True if `capacity` messages are waiting. `push` does not check this; its caller must. */
   get full(): boolean {
-    return this.size + this.later.length >= this.capacity
+    return this.waiting >= this.capacity
   }
 
   push(message: unknown): void {
@@ -44,13 +46,17 @@ export class Mailbox {
 
   /** Queues the message after everything that arrives before the next `bringIn`. */
   pushLater(message: unknown): void {
-    this.later.push(message)
+    this.later[this.laterCount] = message
+    this.laterCount += 1
   }
 
   bringIn(): void {
-    if (this.later.length === 0) return
-    for (const message of this.later) this.push(message)
-    this.later = []
+    for (let i = 0; i < this.laterCount; i += 1) {
+      this.push(this.later[i])
+      this.later[i] = undefined
+    }
+    if (this.laterCount > smallestRing) this.later = []
+    this.laterCount = 0
   }
 
   /** Removes and returns the oldest message. `size` must not be 0. */
@@ -65,6 +71,7 @@ export class Mailbox {
 
   clear(): void {
     this.later = []
+    this.laterCount = 0
     this.reset()
   }
 
