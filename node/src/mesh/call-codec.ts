@@ -161,7 +161,7 @@ export function writePrepared(writer: FrameWriter, item: PreparedItem): void {
   if (!messageKindOf.has(kind)) {
     const at = writer.head(headLengthBytes + head.byteLength)
     writer.view.setUint32(at, head.byteLength)
-    writer.headBytes(at + headLengthBytes, head.byteLength).set(head)
+    writer.bytes.set(head, at + headLengthBytes)
   }
   writer.payload(payload)
 }

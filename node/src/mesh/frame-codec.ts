@@ -1,6 +1,7 @@
 // Decodes a whole frame into its items. If any part of it is malformed, the result is one
 // QuorateError and no items.
 import { type Chunks, QuorateError } from '@quorate/protocol'
+import { shortList } from '@quorate/protocol/private'
 import { type CallItem, readCall, skipActorItem } from './call-codec.ts'
 import { damaged, FrameReader } from './frame-reader.ts'
 import { ItemKind } from './item-kind.ts'
@@ -13,7 +14,7 @@ export type MeshItem = RaftItem | CallItem | NodeHeartbeat
 export function decodeFrame(frame: Chunks): MeshItem[] {
   try {
     const reader = new FrameReader(frame)
-    const items: MeshItem[] = []
+    const items = shortList<MeshItem>()
     for (let kind = reader.next(); kind !== undefined; kind = reader.next()) {
       if (kind === ItemKind.actor) {
         skipActorItem(reader)

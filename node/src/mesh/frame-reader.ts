@@ -2,7 +2,8 @@
 // payload) is returned as contiguous bytes, which are copied only if they span pieces. Payloads are returned by
 // reference. Every read is checked against the bounds of the item and the frame. The CRC is verified only after the
 // last item, so the caller must read all items before it uses any. frame-writer.ts has the layout.
-import { type Chunks, crc32c, QuorateError, readUint64, viewOf } from '@quorate/protocol'
+import { type Chunks, QuorateError, readUint64, viewOf } from '@quorate/protocol'
+import { crc32cOfRange, shortList } from '@quorate/protocol/private'
 import { frameCrcBytes, itemHeadBytes, longItemMark, longLengthBytes } from './frame-writer.ts'
 
 export class FrameReader {
@@ -75,7 +76,7 @@ export class FrameReader {
     this.#itemRemaining -= byteLength
     this.#frameRemaining -= byteLength
     this.#hashHeads()
-    const pieces: Uint8Array[] = []
+    const pieces = shortList<Uint8Array>()
     let wanted = byteLength
     while (wanted > 0) {
       if (this.#within === this.#piece.byteLength) this.#nextPiece()
@@ -128,7 +129,7 @@ export class FrameReader {
 
   #hashHeads(): void {
     if (this.#within > this.#crcFrom) {
-      this.#crc = crc32c(this.#piece.subarray(this.#crcFrom, this.#within), this.#crc)
+      this.#crc = crc32cOfRange(this.#piece, this.#crcFrom, this.#within, this.#crc)
       this.#crcFrom = this.#within
     }
   }

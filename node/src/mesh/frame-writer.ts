@@ -7,7 +7,8 @@
 //   item  = kind uint8 | length uint24 | body      length of the body; an item never spans frames
 //         | kind uint8 | 0xffffff | length uint32 | body      for a longer body, which has a large batch
 //   body  = head and payloads as the kind says     crc: CRC-32C of all but the payloads, in order
-import { type Chunks, crc32c, viewOf, writeUint64 } from '@quorate/protocol'
+import { type Chunks, viewOf, writeUint64 } from '@quorate/protocol'
+import { crc32cOfRange, shortList } from '@quorate/protocol/private'
 
 export const frameCrcBytes = 4
 export const itemHeadBytes = 4
@@ -41,7 +42,7 @@ export class FrameWriter {
    */
   #crcFrom = 0
   #crc = 0
-  #pieces: Uint8Array[] = []
+  #pieces = shortList<Uint8Array>()
   /** The size of the current frame, or 0 between frames. */
   #frameBytes = 0
   #items = 0
@@ -92,9 +93,9 @@ export class FrameWriter {
     return this.#reserve(byteLength)
   }
 
-  /** Returns the bytes that `head` has just reserved, so that another encoder can fill them. */
-  headBytes(position: number, byteLength: number): Uint8Array {
-    return this.#slab.subarray(position, position + byteLength)
+  /** The buffer that `view` covers. Like `view`, it may change with each call of `head`. */
+  get bytes(): Uint8Array {
+    return this.#slab
   }
 
   uint64(position: number, value: number): void {
@@ -129,7 +130,7 @@ export class FrameWriter {
     this.#closeRun()
     this.#crcView.setUint32(this.#crcPosition, this.#crc)
     const frame = { pieces: this.#pieces, byteLength: this.#frameBytes }
-    this.#pieces = []
+    this.#pieces = shortList()
     this.#frameBytes = 0
     this.#items = 0
     return frame
@@ -173,7 +174,7 @@ export class FrameWriter {
 
   #hashHeads(): void {
     if (this.#position > this.#crcFrom) {
-      this.#crc = crc32c(this.#slab.subarray(this.#crcFrom, this.#position), this.#crc)
+      this.#crc = crc32cOfRange(this.#slab, this.#crcFrom, this.#position, this.#crc)
       this.#crcFrom = this.#position
     }
   }

@@ -237,7 +237,7 @@ export class Inbox {
     const { tap } = this.#options
     for (const item of items) {
       if (tap === undefined) this.#dispatch(incoming, item)
-      else tap.received(node, item, (delivered) => this.#dispatch(incoming, delivered))
+      else tap.received(node, item, this.#dispatch.bind(this, incoming))
     }
     this.#options.taken(node, items.some(isAppend))
   }

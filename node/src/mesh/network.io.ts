@@ -5,7 +5,7 @@ import net from 'node:net'
 import { Duplex } from 'node:stream'
 import tls from 'node:tls'
 import type { Chunks } from '@quorate/protocol'
-import { tlsExporter } from '@quorate/protocol/private'
+import { shortList, tlsExporter } from '@quorate/protocol/private'
 import { formatAddress, parseAddress } from '../text/address.ts'
 import { acceptTls, clientCertificateOf } from './accept-tls.io.ts'
 import type {
@@ -253,6 +253,10 @@ export class TcpLink implements NetworkLink {
 
   write(bytes: Chunks | Uint8Array, isBatched = false): void {
     if (!this.#socket.writable) return
+    if (isBatched && this.#pending.length === 0 && !(bytes instanceof Uint8Array)) {
+      this.#send(bytes.pieces, bytes.byteLength)
+      return
+    }
     // Flush once the current callback ends. All ready actors have run by then, so their writes are sent together.
     if (this.#pending.length === 0 && !isBatched) process.nextTick(this.#flush)
     if (bytes instanceof Uint8Array) this.#pending.push(bytes)
@@ -283,9 +287,12 @@ export class TcpLink implements NetworkLink {
     const pieces = this.#pending
     if (pieces.length === 0) return
     const sizeBytes = this.#pendingBytes
-    this.#pending = []
+    this.#pending = shortList()
     this.#pendingBytes = 0
-    if (!this.#socket.writable) return
+    if (this.#socket.writable) this.#send(pieces, sizeBytes)
+  }
+
+  #send(pieces: readonly Uint8Array[], sizeBytes: number): void {
     const isIdle = this.#waitingBytes + this.#socket.writableLength === 0
     if (isIdle && sizeBytes <= pooledCopyBytes) {
       // One plain write of a small copy costs less than a vectored write.
@@ -346,7 +353,7 @@ export class TcpLink implements NetworkLink {
  * copies avoid Node's shared buffer pool, because a waiting copy would keep the whole pool in
  * memory.
  */
-function gather(pieces: Uint8Array[], atOnce: boolean): Uint8Array[] {
+function gather(pieces: readonly Uint8Array[], atOnce: boolean): readonly Uint8Array[] {
   if (pieces.length === 1) return pieces
   const gathered: Uint8Array[] = []
   let runStart = 0

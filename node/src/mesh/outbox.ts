@@ -135,7 +135,7 @@ export class Outbox {
     this.#counters.bytes += frame.byteLength
     const message = natsWriter.pub(this.#options.subject, undefined, undefined, frame)
     if (this.#held === undefined) {
-      this.#unsentRequests = []
+      if (this.#unsentRequests.length > 0) this.#unsentRequests = []
       this.#link.write(message, true)
       return
     }

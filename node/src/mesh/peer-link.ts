@@ -60,6 +60,8 @@ export type PeerLinkMessage =
   | { readonly type: 'bytes'; readonly attempt: Attempt; readonly chunk: Uint8Array }
   | { readonly type: 'closed'; readonly attempt: Attempt; readonly error: Error | undefined }
 
+const flush: PeerLinkMessage = { type: 'flush' }
+
 /**
  * One connection attempt. Attempts are compared by object identity, so a late event is never
  * mistaken for one of a newer attempt, even after the actor restarts.
@@ -522,7 +524,7 @@ export class PeerLink implements Actor<PeerLinkMessage> {
     if (placement !== 'queued' || this.#flushAsked) return
     this.#flushAsked = true
     // Flush after all ready actors have run, so that their messages join this frame.
-    this.#context.self.reply({ type: 'flush' })
+    this.#context.self.reply(flush)
   }
 
   // ── Logging ───────────────────────────────────────────────────────────────────────────────────

@@ -29,6 +29,7 @@
 // damaged replica recover; raft/src/round.ts and raft/src/fence.ts explain them.
 
 import { chunksOf, crc32c, joinChunks } from '@quorate/protocol'
+import { shortList } from '@quorate/protocol/private'
 import type {
   AppendReply,
   AppendRequest,
@@ -185,7 +186,7 @@ function withReplaying(reply: AppendReply | HeartbeatReply, flags: number): Mess
 function writeEntries(writer: FrameWriter, entries: readonly LogEntry[]): void {
   for (const entry of entries) {
     const at = writer.head(entryHeaderBytes)
-    writeEntryHeader(writer.headBytes(at, entryHeaderBytes), entry)
+    writeEntryHeader(writer.bytes, entry, at)
     writer.payload(entry.payload)
   }
 }
@@ -284,7 +285,7 @@ function readAppend(reader: FrameReader, term: number): AppendRequest<LogEntry> 
   const count = view.getUint32(at + 32)
   // Each entry needs at least a header, so a corrupt count is detected before it uses memory.
   if (count * entryHeaderBytes > reader.itemRemaining) throw damaged('count of entries')
-  const entries: LogEntry[] = []
+  const entries = shortList<LogEntry>()
   for (let index = 1; index <= count; index++) {
     const entry = readEntry(reader)
     if (entry.index !== previous.index + index) throw damaged('entries are not consecutive')

@@ -183,7 +183,7 @@ describe('damage', () => {
       const writer = new FrameWriter()
       writer.begin(kind, body.length)
       const at = writer.head(body.length)
-      writer.headBytes(at, body.length).set(body)
+      writer.bytes.set(body, at)
       return writer.finish()
     }
     const zeros = (count: number): number[] => new Array<number>(count).fill(0)

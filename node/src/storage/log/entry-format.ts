@@ -15,9 +15,8 @@ import {
   writeInt64,
   writeUint64,
 } from '@quorate/protocol'
-import { crc32cBetween } from '@quorate/protocol/private'
+import { copyHead, crc32cBetween } from '@quorate/protocol/private'
 import type { Chain, LogPoint } from '@quorate/raft'
-import { outOfBounds } from '../../observe/invariants.ts'
 import { nextChain, sameChain } from './chain.ts'
 import { sectionsOf } from './compound-entry.ts'
 import { decodeConfiguration } from './configuration-entry.ts'
@@ -152,12 +151,7 @@ const batchStartView = viewOf(batchStart)
 function verifyRecords(entry: LogEntry): string | undefined {
   const { payload } = entry
   if (payload.byteLength < batchStart.length) return `batch length at index ${entry.index}`
-  let filled = 0
-  for (const piece of payload.pieces) {
-    const end = Math.min(piece.length, batchStart.length - filled)
-    for (let position = 0; position < end; position++)
-      batchStart[filled++] = piece[position] ?? outOfBounds()
-  }
+  copyHead(payload, 0, batchStart)
   const view = batchStartView
   if (crc32cBetween(payload, batchCrcFrom, payload.byteLength) !== view.getUint32(17)) {
     return `batch CRC at index ${entry.index}`
@@ -193,8 +187,12 @@ const scratch = new Uint8Array(entryHeaderBytes)
 const scratchView = viewOf(scratch)
 const scratchAfterCrc = scratch.subarray(4)
 
-/** Writes an entry's header, overwriting exactly `entryHeaderBytes` bytes. */
-export function writeEntryHeader(into: Uint8Array, entry: Omit<EntryHeader, 'payloadBytes'>): void {
+/** Writes an entry's header at `position`, overwriting exactly `entryHeaderBytes` bytes. */
+export function writeEntryHeader(
+  into: Uint8Array,
+  entry: Omit<EntryHeader, 'payloadBytes'>,
+  position = 0,
+): void {
   const view = scratchView
   view.setUint32(at.payloadBytes, entry.sizeBytes - entryHeaderBytes)
   writeUint64(view, at.index, entry.index)
@@ -209,7 +207,7 @@ export function writeEntryHeader(into: Uint8Array, entry: Omit<EntryHeader, 'pay
   view.setUint32(at.type, entry.type * 0x100_0000)
   view.setUint32(60, 0)
   view.setUint32(at.headerCrc, crc32c(scratchAfterCrc))
-  into.set(scratch)
+  into.set(scratch, position)
 }
 
 /** Decodes an entry's header. Returns undefined if its CRC or one of its fields is invalid. */
