@@ -2,6 +2,7 @@
 // then delivers to every plain subscription and to one random member of each queue group. As in
 // nats-server, a queue group is identified by its name alone, so members with different patterns
 // that match the same subject form one group.
+import { shortList } from '@quorate/protocol/private'
 import { SubjectTrie } from './subject-trie.ts'
 import type { Publisher, Subscription } from './subscription.ts'
 
@@ -32,7 +33,7 @@ export class LocalSubscriptions {
   /** Returns the matching subscriptions in new lists, so that subscriptions can change while the caller delivers. */
   match(subject: string, publisher?: Publisher): LocalMatch {
     const silent = publisher?.echo === false ? publisher.owner : undefined
-    const plain: Subscription[] = []
+    const plain = shortList<Subscription>()
     let queues: Map<string, Subscription[]> | undefined
     this.#trie.match(subject, (subscription) => {
       if (subscription.owner === silent || subscription.hears?.(subject) === false) return

@@ -3,8 +3,10 @@
 // every member has the same chance whichever node it is on. Delivery is at most once. If the chosen
 // member has left in the meantime, its node returns the message and this node routes it again. The
 // router knows nothing about connections or frames.
+
 import type { Random } from '@quorate/actors'
 import type { Chunks } from '@quorate/protocol'
+import { shortList } from '@quorate/protocol/private'
 import { type ArrivedCore, CoreAssembler, type CoreCopy, encodeCore } from './core-codec.ts'
 import { Interest } from './interest.ts'
 import { type CoreFormat, decodeInterest, encodeInterest } from './interest-codec.ts'
@@ -326,21 +328,26 @@ export class CoreRouter implements PeerEvents {
   /** Routes to all subscribers, or just to the queue groups in `only`. Returns false if none match. */
   #route({ message, publisher, returns }: Journey, only?: ReadonlySet<string>): Published {
     const { plain, queues } = this.#local.match(message.subject, publisher)
+    const wishes = shortList<RemoteWish>()
+    if (this.#remote.size > 0) this.#remote.match(message.subject, (wish) => wishes.push(wish))
+    // The node's reply to a request usually has only one subscriber, which is the client's inbox.
+    if (publisher === undefined && only === undefined && queues.size + wishes.length === 0) {
+      for (const subscription of plain) this.#deliver(subscription, message, plain.length)
+      return plain.length > 0
+    }
     const subscribers = only === undefined ? [...plain] : []
     /** The peers that get a copy, each with the queue groups that it must deliver to. */
     const targets = new Map<string, string[]>()
     const groups = new Map<string, Group>()
     for (const [name, members] of queues) groups.set(name, { members, wishes: [] })
-    if (this.#remote.size > 0) {
-      this.#remote.match(message.subject, (wish) => {
-        if (wish.queue === undefined) {
-          if (only === undefined && !targets.has(wish.node)) targets.set(wish.node, [])
-          return
-        }
-        const group = groups.get(wish.queue)
-        if (group === undefined) groups.set(wish.queue, { members: [], wishes: [wish] })
-        else group.wishes.push(wish)
-      })
+    for (const wish of wishes) {
+      if (wish.queue === undefined) {
+        if (only === undefined && !targets.has(wish.node)) targets.set(wish.node, [])
+        continue
+      }
+      const group = groups.get(wish.queue)
+      if (group === undefined) groups.set(wish.queue, { members: [], wishes: [wish] })
+      else group.wishes.push(wish)
     }
     for (const [name, group] of groups) {
       if (only?.has(name) === false) continue

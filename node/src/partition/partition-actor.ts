@@ -4,6 +4,7 @@
 // goes on to partition-leader.ts.
 
 import type { Actor, ActorContext } from '@quorate/actors'
+import { shortList } from '@quorate/protocol/private'
 import type { ReplicaId, Role } from '@quorate/raft'
 import { latestLevel } from '../limits/level.ts'
 import { limits } from '../limits/limits.ts'
@@ -69,7 +70,7 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   /** Messages that arrived before the log was recovered. */
   #early: Running[] = []
   /** The results of the entries that were applied since the last call of `applied`. */
-  readonly #results: ApplyResult[] = []
+  #results: ApplyResult[] = []
 
   readonly checkpointEntries = limits.checkpointEntries
 
@@ -317,7 +318,8 @@ export class PartitionActor implements Actor<PartitionMessage>, ShellOwner<Parti
   }
 
   applied(entries: readonly LogEntry[]): void {
-    const results = this.#results.splice(0)
+    const results = this.#results
+    this.#results = shortList()
     if (!this.#lacksFirstGap) this.#leader?.applied(entries, results)
     else this.#context.self.reply({ type: 'continue', run: () => this.#proposeFirstGap() })
   }

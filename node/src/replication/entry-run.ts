@@ -2,6 +2,7 @@
 // entry's hash is chained to the entry before it. partition-leader.ts or metadata-leader.ts fills a batch, and
 // raft-host.ts proposes it.
 import type { BatchHeader, Chunks } from '@quorate/protocol'
+import { shortList } from '@quorate/protocol/private'
 import type { Configuration, LogPoint } from '@quorate/raft'
 import { sameChain } from '../storage/log/chain.ts'
 import { encodeConfiguration, type NodeOf } from '../storage/log/configuration-entry.ts'
@@ -11,7 +12,7 @@ import type { ShardLog } from '../storage/storage.ts'
 
 /** Consecutive entries that are proposed together. Each is chained to the previous one as it is added. */
 export class EntryRun {
-  readonly entries: LogEntry[] = []
+  readonly entries: LogEntry[] = shortList()
   readonly term: number
   /** The append time that all entries of this batch share. It is never earlier than that of the preceding log entry. */
   readonly appendTimeMs: number

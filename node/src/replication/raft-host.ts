@@ -468,7 +468,7 @@ export class RaftHost {
         this.#configurationChanged(effect)
         return
       case 'propose-configuration':
-        this.#due.push(() => this.#configurationEntry(effect.configuration))
+        this.#due.push(this.#configurationEntry.bind(this, effect.configuration))
         return
       case 'recovered':
       case 'tail-unknown':

@@ -8,6 +8,7 @@ import { maxLargeFrameBytes } from '@quorate/protocol/private'
 import { tokenLengthMax } from '../../access/external-identity.ts'
 import type { Authentication } from '../../access/logins.ts'
 import { ownerField } from '../../access/owner.ts'
+import type { Caller } from '../../api/caller.ts'
 import type { AcceptedPeer } from '../../mesh/inbox.ts'
 import type { LinkHandlers, NetworkLink, TlsSession } from '../../mesh/network.ts'
 import { invariant } from '../../observe/invariants.ts'
@@ -317,13 +318,16 @@ export class NatsConnection implements LinkHandlers {
   /** Holds back further input until the sender's next turn, if the time for clients is used up. */
   #pauseIfSpent(): void {
     const state = this.#state
-    if (state.kind === 'client') this.#pauseClientIfSpent(state.conversation)
-    else if (state.kind === 'peer') this.#pausePeerIfSpent(state.peer)
+    const { shares } = this.#context
+    if (state.kind === 'client') {
+      if (!state.conversation.awaitsTurn && shares.isSpent) this.#pauseClient(state.conversation)
+    } else if (state.kind === 'peer' && state.peer.payer !== undefined) {
+      if (!this.#peerAwaitsTurn && shares.isSpent) this.#pausePeer(state.peer.payer)
+    }
   }
 
-  #pauseClientIfSpent(conversation: ClientConversation): void {
+  #pauseClient(conversation: ClientConversation): void {
     const { shares } = this.#context
-    if (conversation.awaitsTurn || !shares.isSpent) return
     this.#parser.pause()
     conversation.awaitsTurn = true
     conversation.checkFlow()
@@ -338,9 +342,8 @@ export class NatsConnection implements LinkHandlers {
   }
 
   /** Pauses the whole connection, so that its frames stay in order and the backlog stays in the peer's bounded queue. */
-  #pausePeerIfSpent({ payer }: AcceptedPeer): void {
+  #pausePeer(payer: Caller): void {
     const { shares } = this.#context
-    if (payer === undefined || this.#peerAwaitsTurn || !shares.isSpent) return
     this.#peerAwaitsTurn = true
     this.#parser.pause()
     this.#link.pause()

@@ -4,7 +4,7 @@
 // passed on to write-service.ts.
 
 import type { Clock } from '@quorate/actors'
-import { kafkaTopicName } from '@quorate/protocol/private'
+import { kafkaTopicName, takeFirst } from '@quorate/protocol/private'
 import { type ClusterLevel, groupsLevel, sizeLevel } from '../../limits/level.ts'
 import { outOfBounds, required } from '../../observe/invariants.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
@@ -276,7 +276,7 @@ export class PartitionLeader implements LeaderContext {
     const nowMs = this.clock.monotonicMs()
     if (index >= this.#timedIndex) this.commitTimes.end(nowMs)
     while ((this.#proposals[0]?.index ?? Infinity) <= index)
-      commitSeconds.observe((nowMs - (this.#proposals.shift() ?? outOfBounds()).sinceMs) / 1000)
+      commitSeconds.observe((nowMs - (takeFirst(this.#proposals) ?? outOfBounds()).sinceMs) / 1000)
   }
 
   /**

@@ -3,7 +3,7 @@
 // partition-leader.ts, and goes on to replication/raft-host.ts.
 
 import { type Bundle, type ErrorCode, stampBatch, type WriteResult } from '@quorate/protocol'
-import { overdueTicksDetail } from '@quorate/protocol/private'
+import { overdueTicksDetail, shortList } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import { idempotencyWindowOf } from '../../metadata/topic-config.ts'
 import type { NodeProbe } from '../../observe/probes.ts'
@@ -366,7 +366,10 @@ export class WriteQueue {
       items += itemsOf(write)
       this.#gatheredBytes -= write.batch.byteLength
     }
-    return this.#gathered.splice(0, count)
+    const gathered = this.#gathered
+    if (count < gathered.length) return gathered.splice(0, count)
+    this.#gathered = shortList()
+    return gathered
   }
 
   /** Answers the write when the entry at `index` commits. */

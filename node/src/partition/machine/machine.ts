@@ -243,7 +243,7 @@ export class PartitionMachine {
     if (entry.type === EntryType.compound) this.#applyChanges(entry)
     if (step.clockJumpMs !== 0) log.jump(step.clockJumpMs)
     const moved = logStart !== undefined && log.begin(logStart)
-    const ofParts: unknown[] = new Array(this.#parts.length)
+    const ofParts: unknown[] = new Array((places.at(-1) ?? 0) + 1)
     for (const place of places) ofParts[place] = this.#partAt(place).apply(step)
     if (entry.type === EntryType.alteration) log.rule = this.altered ?? this.#rule
     // A gap is skipped before `advance`, which would take it for new records and make the segment look newer.

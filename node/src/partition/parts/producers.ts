@@ -291,8 +291,7 @@ export class ProducerTable implements Part<number> {
     const first = goesOn ? known.accepted : 0
     const count = header.lastOffsetDelta + 1
     const batch: RememberedBatch = { first, count, baseOffset, index }
-    const kept = goesOn ? known.window.slice(1 - limits.producerWindowBatches) : []
-    kept.push(batch)
+    const kept = goesOn ? windowWith(known.window, batch) : [batch]
     // `judge` admits a new producer to a full table only if the oldest one may be evicted.
     const isFull = known === undefined && this.#producers.size >= this.#limits.producersMax
     if (isFull)
@@ -374,6 +373,13 @@ function restoredState(
 export function tableFull(producers: number): SequenceVerdict & { readonly kind: 'refused' } {
   const detail = `${producers} producers have written to this partition recently`
   return { kind: 'refused', code: 'QUORATE_PRODUCER_TABLE_FULL', detail }
+}
+
+/** Returns a new window that ends with `batch`. It has its exact size, whereas `push` would leave room for many more. */
+function windowWith(window: readonly RememberedBatch[], batch: RememberedBatch): RememberedBatch[] {
+  if (window.length === limits.producerWindowBatches)
+    return window.map((_, at) => window[at + 1] ?? batch)
+  return [...window, batch].slice(-limits.producerWindowBatches)
 }
 
 function judgeSequence(header: Sequenced, known: ProducerState): SequenceVerdict {

@@ -3,6 +3,7 @@
 // checkpoint uses a frozen view. Both work because a row's value is immutable, and each row records
 // the numbers of the changes that created and ended it.
 
+import { shortList } from '@quorate/protocol/private'
 import { outOfBounds, required } from '../../observe/invariants.ts'
 import { firstThat } from './first-that.ts'
 
@@ -162,11 +163,12 @@ export class Table<Key, Value> implements Rows<Key, Value> {
       page !== undefined && page.held * 4 <= this.#pageRows
     const first = at > 0 && isSmall(pages[at - 1]) ? at - 1 : at
     const last = isSmall(pages[at + 1]) ? at + 1 : at
-    const rows: KeptRow<Key, Value>[] = []
-    for (const page of pages.slice(first, last + 1)) {
-      for (const row of page.rows) if (row.ended === 0) rows.push(row)
+    const rows = shortList<KeptRow<Key, Value>>()
+    for (let page = first; page <= last; page += 1) {
+      for (const row of (pages[page] ?? outOfBounds()).rows) if (row.ended === 0) rows.push(row)
     }
     if (rows.length === 0) pages.splice(first, last - first + 1)
+    else if (first === last) pages[first] = { rows, held: rows.length }
     else pages.splice(first, last - first + 1, { rows, held: rows.length })
   }
 }
