@@ -7,7 +7,7 @@ import { nextTick, versions } from 'node:process'
 import type { Duplex } from 'node:stream'
 import { setTimeout } from 'node:timers'
 import type { Chunks } from '@quorate/protocol'
-import { FabricError } from '@quorate/protocol/private'
+import { FabricError, shortList } from '@quorate/protocol/private'
 import type { ByteLink, ByteLinkHandlers, ByteNetwork } from './byte-link.ts'
 import { TlsFailure, type TlsSettings } from './handshake.ts'
 
@@ -69,7 +69,7 @@ export class SocketLink implements ByteLink {
   readonly #closed = (): void => this.#handlers.closed(this.#failure)
   #failure: Error | undefined
   /** The pieces that wait for `#flush`. Invariant: a flush is scheduled unless this is empty. */
-  readonly #pending: Uint8Array[] = []
+  #pending: Uint8Array[] = []
   readonly #flushLater = (): void => this.#flush()
 
   constructor(socket: Socket, address: string, handlers: ByteLinkHandlers) {
@@ -143,7 +143,8 @@ export class SocketLink implements ByteLink {
 
   #flush(): void {
     const socket = this.#socket
-    const pieces = this.#pending.splice(0)
+    const pieces = this.#pending
+    this.#pending = shortList()
     if (pieces.length === 0 || !socket.writable) return
     let sizeBytes = 0
     for (const piece of pieces) sizeBytes += piece.length

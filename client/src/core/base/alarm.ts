@@ -15,7 +15,11 @@ export class Alarm {
   }
 
   at(dueMs: number): void {
-    if (dueMs >= this.#dueMs) return
+    // A producer calls this for every record, and merely entering `#set` allocates room for its closure.
+    if (dueMs < this.#dueMs) this.#set(dueMs)
+  }
+
+  #set(dueMs: number): void {
     this.clear()
     this.#dueMs = dueMs
     const fire = (): void => {

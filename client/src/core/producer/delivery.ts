@@ -18,7 +18,7 @@ import {
   QuorateError,
   type WriteResult,
 } from '@quorate/protocol'
-import { transferMs } from '@quorate/protocol/private'
+import { shortList, transferMs } from '@quorate/protocol/private'
 import type { LinkMessage, RequestFailure } from '../../transport/link.ts'
 import type { ClockGate } from '../cluster/cluster-clock.ts'
 import type { CoreParts } from '../cluster/core-parts.ts'
@@ -147,9 +147,9 @@ export class Delivery {
       return
     }
     const again = lane.inFlight.filter((batch) => batch.needsSend)
-    if (this.#giveUpOld(lane, again, nowMs)) return
+    if (again.length > 0 && this.#giveUpOld(lane, again, nowMs)) return
     const window = this.#window
-    const batches: Batch[] = []
+    const batches = shortList<Batch>()
     for (const batch of again) {
       if (!window.admits(address, lane)) break
       window.plan(address, batch.bytes.byteLength)

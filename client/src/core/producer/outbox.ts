@@ -2,6 +2,7 @@
 // order. Partitions that resend a batch do not share a request with those that send only new batches. A request
 // is answered as a whole, so a failing partition would otherwise delay healthy ones.
 import { maxWriteItems } from '@quorate/protocol'
+import { shortList } from '@quorate/protocol/private'
 import type { Batch } from './batch.ts'
 
 /** An upper bound on the bytes that a request item needs in addition to its batch. */
@@ -14,42 +15,44 @@ export interface OutgoingRequest {
 
 export class BatchOutbox {
   readonly #fresh = new Map<string, Batch[]>()
-  readonly #again = new Map<string, Batch[]>()
+  #again: Map<string, Batch[]> | undefined
 
   /** Adds batches for one partition. Pass all that are ready in a single call, so that they stay in order. */
   add(address: string, batches: readonly Batch[]): void {
     if (batches.length === 0) return
     const again = batches.some((batch) => batch.last !== undefined)
-    const byAddress = again ? this.#again : this.#fresh
+    if (again) this.#again ??= new Map()
+    const byAddress = again ? this.#again! : this.#fresh
     const waiting = byAddress.get(address)
     if (waiting === undefined) byAddress.set(address, [...batches])
     else waiting.push(...batches)
   }
 
-  /** Yields requests of at most `maxBytes`. A larger batch gets a request of its own. */
-  *requests(maxBytes: number): Iterable<OutgoingRequest> {
-    for (const byAddress of [this.#again, this.#fresh]) {
-      for (const [address, batches] of byAddress) {
-        for (const packed of pack(batches, maxBytes)) yield { address, batches: packed }
-      }
-    }
+  /** Returns requests of at most `maxBytes`. A larger batch gets a request of its own. */
+  requests(maxBytes: number): OutgoingRequest[] {
+    const requests = shortList<OutgoingRequest>()
+    this.#again?.forEach((batches, address) => void pack(requests, address, batches, maxBytes))
+    this.#fresh.forEach((batches, address) => void pack(requests, address, batches, maxBytes))
+    return requests
   }
 }
 
-function pack(batches: readonly Batch[], maxBytes: number): Batch[][] {
-  const requests: Batch[][] = []
-  let last: Batch[] = []
+/** Adds the requests that carry one node's batches. */
+function pack(
+  requests: OutgoingRequest[],
+  address: string,
+  batches: readonly Batch[],
+  maxBytes: number,
+): void {
+  let last: Batch[] | undefined
   let sizeBytes = 0
   for (const batch of batches) {
     const itemBytes = batch.bytes.byteLength + itemOverheadBytes
-    const full = sizeBytes + itemBytes > maxBytes || last.length === maxWriteItems
-    if (requests.length === 0 || full) {
-      last = []
+    if (last === undefined || sizeBytes + itemBytes > maxBytes || last.length === maxWriteItems) {
+      last = [batch]
       sizeBytes = 0
-      requests.push(last)
-    }
-    last.push(batch)
+      requests.push({ address, batches: last })
+    } else last.push(batch)
     sizeBytes += itemBytes
   }
-  return requests
 }

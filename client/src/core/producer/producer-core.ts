@@ -57,6 +57,7 @@ export class ProducerCore {
   readonly #spans = new FlushSpans()
   #woken = new Set<Lane>()
   #turnAsked = false
+  readonly #turn = (): void => this.#sendWoken()
   readonly #space: BufferSpace
   /** When a batch was last acknowledged, or was waiting for the user's produce rate. */
   #acknowledgedMs = Number.NEGATIVE_INFINITY
@@ -430,17 +431,19 @@ export class ProducerCore {
     this.#woken.add(lane)
     if (this.#turnAsked) return
     this.#turnAsked = true
-    this.#parts.environment.host.nextTurn(() => {
-      this.#turnAsked = false
-      const woken = this.#woken
-      this.#woken = new Set()
-      for (const { topic: name, retired } of woken) {
-        this.#parts.routing.keepFresh(name)
-        const topic = retired ? this.#topics.get(name) : undefined
-        if (topic?.successor !== undefined) this.#replace(topic, topic.successor)
-      }
-      this.#delivery.send(woken)
-    })
+    this.#parts.environment.host.nextTurn(this.#turn)
+  }
+
+  #sendWoken(): void {
+    this.#turnAsked = false
+    const woken = this.#woken
+    this.#woken = new Set()
+    for (const { topic: name, retired } of woken) {
+      this.#parts.routing.keepFresh(name)
+      const topic = retired ? this.#topics.get(name) : undefined
+      if (topic?.successor !== undefined) this.#replace(topic, topic.successor)
+    }
+    this.#delivery.send(woken)
   }
 
   #settle(

@@ -96,6 +96,7 @@ export class QuotaWindow {
   }
 
   #release(node: NodeWindow): void {
+    if (node.waiting.size === 0) return
     for (const lane of node.waiting) this.#wake(lane)
     node.waiting.clear()
   }

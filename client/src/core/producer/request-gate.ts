@@ -123,6 +123,7 @@ export class RequestGate {
   }
 
   #release(lanes: Set<Lane>): void {
+    if (lanes.size === 0) return
     for (const lane of lanes) this.#wake(lane)
     lanes.clear()
   }
