@@ -68,6 +68,26 @@ test('a large file stays open while hundreds of other logs are written', () => {
   expect(endsOf(log.finish())).toEqual([2])
 })
 
+test('a file reaches the disk in steps of 4 MiB, and not in one burst when it ends', () => {
+  const writer = writerOf(on(newDisk()))
+  const syncedAtMib: number[] = []
+  const open = writer.disk.openSync.bind(writer.disk)
+  writer.disk.openSync = (path, mode) => {
+    const file = open(path, mode)
+    const sync = file.syncSync.bind(file)
+    file.syncSync = () => {
+      syncedAtMib.push(Math.floor(file.sizeSync() / 1024 ** 2))
+      sync()
+    }
+    return file
+  }
+  const log = writer.shard(shard)
+  log.largeFileBytes = 1e9
+  for (const entry of new SourceLog(shard).add(20, 512 * 1024).entries) log.append([entry])
+  log.finish()
+  expect(syncedAtMib).toEqual([4, 8, 10])
+})
+
 test('ending a log inside a large file writes while it reads, and so keeps little in memory', () => {
   const writer = writerOf(on(newDisk()))
   const log = writer.shard(shard)

@@ -5,8 +5,11 @@ import { type BackupFolder, dataPath } from './layout.ts'
 import type { DataFile } from './manifest.ts'
 import { encodeTrailer, type Trailer } from './trailer.ts'
 
-/** A large file is synced whenever it has grown by this much, so that no single fsync blocks the process for long. */
-const unsyncedBytesMax = 64 * 1024 * 1024
+/**
+ * A file is synced whenever it has grown by this much. The disk then gets a steady flow of writes, instead of bursts
+ * that would block this process, and delay the fsyncs of a node that uses the same disk.
+ */
+const unsyncedBytesMax = 4 * 1024 * 1024
 
 export class NewFile extends HashedFile {
   readonly #to: BackupFolder
