@@ -58,9 +58,8 @@ export const nodeMutants: readonly Mutant[] = [
       },
       {
         file: 'node/src/partition/leader/fetch-service.ts',
-        find: 'let inline = true\n    host.log.read({ offset }, { index: host.applied, bytes }',
-        replace:
-          'let inline = true\n    host.log.read({ offset }, { index: host.log.lastIndex, bytes }',
+        find: 'const limit = { index: host.applied, bytes,',
+        replace: 'const limit = { index: host.log.lastIndex, bytes,',
       },
     ],
     budget: { plans: 30, cpuSeconds: 60 },
