@@ -41,6 +41,7 @@ const usage = `npm run bench -- WHAT [options]
   --parts A,B   peers: any of latency, load, drain, kill, disk and tail (default: the first four)
                 kafka: any of records and transactions (default all)
                 cost: any of 200, 1000, load and drain (default all)
+                python: any of drain and send (default all)
                 quotas: any of send, batches, http, kafka-send, consume and kafka-consume (default all)
                 growth: any of partitions, connections, groups and backlog (default all)
                 backup: any of load, continuous, ages, shared-cores, interleaved, baseline and size (default all),
@@ -51,7 +52,7 @@ const usage = `npm run bench -- WHAT [options]
   --kills N     peers: how often each system's leader is killed, at most once per round (default 3)
   --disk-rate N peers: the limit of each server's disk in the part disk, in MB/s (default 125)
   --checkout NAME=DIR
-                peers and cost: also measure the quorate in DIR, with its own client; may be repeated
+                peers, cost and python: also measure the quorate in DIR, with its own client; may be repeated
                 kafka, and backup's load and full-load: also measure the nodes and the command in DIR
                 security: compare its nodes with these, both locked
   --out FILE    the report's path without an extension (default bench/results/DATE-WHAT);
@@ -79,7 +80,7 @@ const flags = {
   help: { type: 'boolean', default: false },
 } as const
 
-const takesCheckout = ['peers', 'cost', 'kafka', 'backup', 'security']
+const takesCheckout = ['peers', 'cost', 'python', 'kafka', 'backup', 'security']
 
 type Values = ReturnType<typeof parseArgs<{ options: typeof flags }>>['values']
 
@@ -115,7 +116,7 @@ async function main(): Promise<number> {
     'large-cluster': async () =>
       largeCluster({ nodes: Number(values.nodes), partitions: Number(values.partitions) }),
     delay: () => delay(records(1_000_000)),
-    python: () => python(rounds, records(10_000)),
+    python: () => python({ rounds, ...peersOptionsOf(values, 0), records: records(10_000) }),
     timers: () => timers(records(1_000_000)),
     backup: () => backup({ ...options, ...backupOptionsOf(values) }),
     takeover: () => takeover(Number(values.gib) * 1024 ** 3, dataFolder),

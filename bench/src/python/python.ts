@@ -1,112 +1,149 @@
-// Measures how fast the Python workers and a Node.js consumer drain the same backlog, each with its default options.
+// Measures how fast the Python clients and the Node.js client drain the same backlog and send the same records, each with
+// its default options. Another checkout takes turns with this one, with its own nodes and clients.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Client, topic } from '@quorate/client'
-import { PlannedCluster, pythonCommand, pythonPackage, runCommand } from '@quorate/cluster-tests'
-import { cpuSeconds, pidsOf } from '../process-usage.ts'
+import * as ownLibrary from '@quorate/client'
+import { PlannedCluster, pythonCommand, pythonPackage } from '@quorate/cluster-tests'
+import { type Checkout, checkDistinctNames, parseCheckout } from '../checkout.ts'
+import { chosen } from '../chosen.ts'
+import { progress, rotated } from '../peers/peers.ts'
+import { libraryOf } from '../peers/systems/quorate.ts'
+import { pidsOf, signalAll } from '../process-usage.ts'
 import type { BenchmarkResult, ReportTable } from '../report.ts'
 import { median, rounded, thousands } from '../statistics.ts'
 import { whileNodesRun } from '../while-nodes-run.ts'
+import {
+  drain,
+  fillBacklog,
+  type PythonRun,
+  type PythonSetup,
+  send,
+  senders,
+  workers,
+} from './workloads.ts'
 
-const workers = { node: 'Node.js', threads: 'Python, `Client`', asyncio: 'Python, `AsyncClient`' }
-const backlog = topic('bench')
-
-interface Drain {
-  readonly seconds: number
-  readonly cpuSeconds: number
+export interface PythonOptions {
+  readonly rounds: number
+  readonly records: number
+  readonly parts?: readonly string[] | undefined
+  /** Other checkouts of quorate, each as `NAME=DIR`. */
+  readonly checkouts?: readonly string[] | undefined
 }
 
-interface Run extends Drain {
+const parts = {
+  drain: { kinds: workers, measure: drain, title: 'One worker drains', unit: 'message' },
+  send: { kinds: senders, measure: send, title: 'One client sends', unit: 'record' },
+}
+type Part = keyof typeof parts
+
+interface Run extends PythonRun {
+  readonly checkout: string
+  readonly part: Part
   readonly kind: string
-  readonly nodesCpuSeconds: number
 }
 
-export async function python(rounds: number, records: number): Promise<BenchmarkResult> {
+export async function python(options: PythonOptions): Promise<BenchmarkResult> {
   if (!existsSync(pythonCommand)) throw new Error('Run .ci/install python before this benchmark.')
-  const cluster = await PlannedCluster.start()
+  const { rounds, records } = options
+  const measured = chosen<Part>('part', ['drain', 'send'], options.parts)
+  const checkouts = (options.checkouts ?? []).map(parseCheckout)
+  checkDistinctNames(['quorate', ...checkouts.map(({ name }) => name)])
+  const setups: PythonSetup[] = []
+  const runs: Run[] = []
   try {
-    const runs = await whileNodesRun(cluster, () => measured(cluster, rounds, records))
-    return { tables: [summary(runs, records)], raw: { records, runs } }
+    for (const checkout of [undefined, ...checkouts]) {
+      const setup = await start(checkout, records)
+      setups.push(setup)
+      await awake(setup, async () => {
+        if (measured.includes('drain')) await fillBacklog(setup)
+        // Round 0 warms up the nodes.
+        await turn(setup, measured, 0)
+      })
+    }
+    for (let round = 1; round <= rounds; round++) {
+      for (const setup of rotated(setups, round))
+        runs.push(...(await awake(setup, () => turn(setup, measured, round))))
+    }
   } finally {
-    await cluster.stop()
+    for (const { cluster } of setups) {
+      signalAll(pidsOf(cluster.nodes), 'SIGCONT')
+      await cluster.stop()
+    }
   }
+  return { tables: measured.map((part) => summary(part, runs, records)), raw: { records, runs } }
 }
 
-async function measured(cluster: PlannedCluster, rounds: number, records: number): Promise<Run[]> {
-  const client = await cluster.connect()
-  await client.admin.createTopic(backlog.name, { partitions: 6, replicas: 3 })
-  await using producer = client.producer()
-  const value = { text: 'x'.repeat(1013) }
-  for (let sent = 0; sent < records; sent += 1000) {
-    const keys = Array.from({ length: Math.min(1000, records - sent) }, (_, at) => String(at))
-    await Promise.all(keys.map((key) => producer.send(backlog, value, { key })))
-  }
+async function start(checkout: Checkout | undefined, records: number): Promise<PythonSetup> {
+  const library = checkout === undefined ? ownLibrary : await libraryOf(checkout)
+  const root = checkout === undefined ? pythonPackage : join(checkout.root, 'clients/python')
+  const cluster = await PlannedCluster.start(checkout && { script: checkout.script })
+  return { name: checkout?.name ?? 'quorate', cluster, library, root, records }
+}
+
+/** Lets the nodes run only during `work`, so that they take no CPU time from those of another checkout. */
+async function awake<Result>(
+  { cluster }: PythonSetup,
+  work: () => Promise<Result>,
+): Promise<Result> {
+  signalAll(pidsOf(cluster.nodes), 'SIGCONT')
+  const result = await whileNodesRun(cluster, work)
+  signalAll(pidsOf(cluster.nodes), 'SIGSTOP')
+  return result
+}
+
+async function turn(setup: PythonSetup, measured: Part[], round: number): Promise<Run[]> {
+  await using client = await setup.library.connect(setup.cluster.servers)
   const runs: Run[] = []
-  // Round 0 warms up the nodes.
-  for (let round = 0; round <= rounds; round++) {
-    for (const kind of Object.keys(workers)) {
-      const group = `${kind}-${round}`
-      const nodesCpu = cpuSeconds(pidsOf(cluster.nodes))
-      const drain = await (kind === 'node'
-        ? inNode(client, group, records)
-        : inPython(cluster, kind, group, records))
-      if (round > 0) runs.push({ kind, ...drain, nodesCpuSeconds: nodesCpu() })
-      const topics = await client.admin.describeGroup(group)
-      if (topics[0]?.lag !== 0) throw new Error(`${group} has not acknowledged all messages`)
-      process.stderr.write(`${group}: ${thousands(records / drain.seconds)} messages/s\n`)
+  for (const part of measured) {
+    for (const kind of Object.keys(parts[part].kinds)) {
+      const name = `${part}-${kind}-${round}`
+      const run = await parts[part].measure(setup, client, kind, name)
+      if (run === undefined) continue
+      runs.push({ checkout: setup.name, part, kind, ...run })
+      const [own, nodes] = [run.cpuSeconds, run.nodesCpuSeconds].map((seconds) =>
+        rounded((1e6 * seconds) / run.records, 1),
+      )
+      const rate = thousands(run.records / run.seconds)
+      progress(`${setup.name}, ${name}: ${rate}/s, client ${own} µs, nodes ${nodes} µs`)
     }
   }
   return runs
 }
 
-async function inNode(client: Client, group: string, records: number): Promise<Drain> {
-  const [startedMs, before, seen] = [performance.now(), process.cpuUsage(), new Set<string>()]
-  const done = Promise.withResolvers<void>()
-  await using consumer = await client.consume(backlog, { group }, ({ id }) => {
-    if (seen.add(id).size === records) done.resolve()
-  })
-  await Promise.race([done.promise, consumer.closed])
-  const { user, system } = process.cpuUsage(before)
-  return { seconds: (performance.now() - startedMs) / 1000, cpuSeconds: (user + system) / 1e6 }
-}
-
-async function inPython(
-  cluster: PlannedCluster,
-  kind: string,
-  group: string,
-  records: number,
-): Promise<Drain> {
-  const servers = cluster.nodes.map(({ http }) => http).join(',')
-  const { exitCode, stdout, stderr } = await runCommand(
-    pythonCommand,
-    [join(import.meta.dirname, 'worker.py'), kind, servers, group, String(records)],
-    { environment: { PYTHONPATH: join(pythonPackage, 'src') }, timeoutMs: 60_000 + 10 * records },
-  )
-  if (exitCode !== 0) throw new Error(`the Python worker has failed: ${stderr}`)
-  return JSON.parse(stdout) as Drain
-}
-
-function summary(runs: readonly Run[], records: number): ReportTable {
-  const runsOf = (kind: string): Run[] => runs.filter((run) => run.kind === kind)
-  const rows = Object.entries(workers).map(([kind, name]) => {
-    const middle = (figure: (run: Run, at: number) => number): number =>
-      median(runsOf(kind).map(figure))
-    return [
-      name,
-      thousands(middle((run) => records / run.seconds)),
-      rounded(middle((run, at) => runsOf('node')[at]!.seconds / run.seconds)),
-      thousands(middle((run) => (1e6 * run.cpuSeconds) / records)),
-      thousands(middle((run) => (1e6 * run.nodesCpuSeconds) / records)),
-    ]
+function summary(part: Part, all: readonly Run[], records: number): ReportTable {
+  const { kinds, title, unit } = parts[part]
+  const checkouts = [...new Set(all.map(({ checkout }) => checkout))].sort()
+  const rate = (run: Run): number => run.records / run.seconds
+  const rows = checkouts.flatMap((checkout) => {
+    const runsOf = (kind: string): Run[] =>
+      all.filter((run) => run.checkout === checkout && run.part === part && run.kind === kind)
+    const measured = Object.entries(kinds).filter(([kind]) => runsOf(kind).length > 0)
+    return measured.map(([kind, label]) => {
+      const middle = (figure: (run: Run, at: number) => number): number =>
+        median(runsOf(kind).map(figure))
+      return [
+        checkouts.length > 1 ? `${checkout}: ${label}` : label,
+        thousands(middle(rate)),
+        rounded(middle((run, at) => rate(run) / rate(runsOf('node')[at]!))),
+        rounded(
+          middle((run) => (1e6 * run.cpuSeconds) / run.records),
+          1,
+        ),
+        rounded(
+          middle((run) => (1e6 * run.nodesCpuSeconds) / run.records),
+          1,
+        ),
+      ]
+    })
   })
   return {
-    title: `One worker drains ${thousands(records)} JSON records of 1 KiB`,
+    title: `${title} ${thousands(records)} JSON records of 1 KiB`,
     columns: [
-      'Worker',
-      'Messages per second',
+      'Client',
+      `${unit === 'message' ? 'Messages' : 'Records'} per second`,
       '÷ Node.js',
-      "Worker's CPU per message, in µs",
-      "Nodes' CPU per message, in µs",
+      `Client's CPU per ${unit}, in µs`,
+      `Nodes' CPU per ${unit}, in µs`,
     ],
     rows,
   }

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import resource
 import sys
 import threading
 import time
@@ -9,6 +10,7 @@ import time
 from quorate import AsyncClient, Client, Message
 
 kind, servers, group, records = sys.argv[1:]
+wanted = int(records)
 seen: set[str] = set()
 stop = threading.Event()
 result: dict[str, float] = {}
@@ -16,7 +18,7 @@ result: dict[str, float] = {}
 
 def handle(message: Message) -> None:
     seen.add(message.id)
-    if len(seen) == int(records):
+    if len(seen) == wanted:
         result.update(seconds=time.monotonic() - started, cpuSeconds=time.process_time() - cpu_before)
         stop.set()
 
@@ -37,4 +39,7 @@ if kind == "asyncio":
 else:
     with Client(servers) as client:
         client.consume("bench", handle, group=group, stop=stop)
+# The worker's only child process is its lease keeper.
+children = resource.getrusage(resource.RUSAGE_CHILDREN)
+result["cpuSeconds"] += children.ru_utime + children.ru_stime
 print(json.dumps(result))
