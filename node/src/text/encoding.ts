@@ -51,6 +51,7 @@ export function bytesOfBase64(text: string): Uint8Array | undefined {
   // Node.js skips invalid characters, so the bytes are encoded again and compared with the input.
   const bytes = Buffer.from(text, 'base64')
   const padded = bytes.toString('base64')
+  if (text === padded) return bytes
   const same = text.replaceAll('-', '+').replaceAll('_', '/')
   return same === padded || same === padded.replace(/=+$/, '') ? bytes : undefined
 }

@@ -70,6 +70,8 @@ export interface SendRecord {
 /** A `send` request. The records of one partition are stored in this order, up to the first one that fails. */
 export interface SendRequest {
   readonly records: readonly SendRecord[]
+  /** The producer and the sequence number of all records together. */
+  readonly numbering?: Pick<SendRecord, 'producer' | 'sequence' | 'retry'>
 }
 
 /** Returns the feature level that a `send` request needs, or undefined if every cluster can serve it. */

@@ -53,6 +53,21 @@ const texts: JsonSchema = {
   additionalProperties: { type: 'string' },
   nullable: true,
 }
+const numberingFields = {
+  producer: { ...text, description: 'a string that createProducer has returned' },
+  sequence: {
+    type: 'integer',
+    minimum: 0,
+    maximum: 32_767,
+    description: "an integer from 0 to 32767 that rises with each of the producer's requests",
+    nullable: true,
+  },
+  retry: {
+    type: 'boolean',
+    description: 'true if an earlier attempt with this sequence may have stored the record',
+    nullable: true,
+  },
+} satisfies Record<string, JsonSchema>
 const checkedFields = {
   key: text,
   keyBase64: text,
@@ -80,21 +95,14 @@ const checkedFields = {
   cron: { ...text, description: 'a cron expression with five fields, such as "30 2 * * *"' },
   every: { ...duration, nullable: true },
   timeZone: { ...text, description: 'the IANA name of the time zone of cron; the default is UTC' },
-  producer: { ...text, description: 'a string that createProducer has returned' },
-  sequence: {
-    type: 'integer',
-    minimum: 0,
-    maximum: 32_767,
-    description: "an integer from 0 to 32767 that rises with each of the producer's records",
-    nullable: true,
-  },
-  retry: {
-    type: 'boolean',
-    description: 'true if an earlier attempt with this sequence may have stored the record',
-    nullable: true,
-  },
+  ...numberingFields,
 } satisfies Record<string, JsonSchema>
 const givenRecord: Schema<GivenRecord> = { type: 'object', properties: checkedFields }
+const givenNumbering: Schema<NonNullable<SendRequest['numbering']>> = {
+  type: 'object',
+  properties: numberingFields,
+}
+const batchFields = ['records', ...Object.keys(numberingFields)]
 const valueFields = ['value', 'valueJson', 'valueBase64']
 const recordFields = [...Object.keys(checkedFields), 'valueJson']
 /** The fields that describe where a record was read. They are ignored, so that such a record can be sent as it is. */
@@ -140,6 +148,7 @@ export const sendBatch: Adapter = {
     type: 'object',
     properties: {
       records: { type: 'array', items: newRecord, minItems: 1, maxItems: sendRecordsMax },
+      ...numberingFields,
     },
     required: ['records'],
     additionalProperties: false,
@@ -154,8 +163,9 @@ export const sendBatch: Adapter = {
 
 function* decodeBatch(received: ReceivedRequest): Steps<SendRequest> {
   const fields = received.body
-  for (const name of Object.keys(fields)) checkName('body field', name, ['records'])
-  const { records } = fields
+  for (const name of Object.keys(fields)) checkName('body field', name, batchFields)
+  const { records, ...others } = fields
+  const numbering = validated(givenNumbering, others, 'the body')
   if (!Array.isArray(records)) throw invalid(mustBe('records', 'a list of records', records))
   if (records.length < 1 || records.length > sendRecordsMax) {
     throw invalid(`records must have 1 to ${sendRecordsMax} items, not ${records.length}`)
@@ -174,7 +184,7 @@ function* decodeBatch(received: ReceivedRequest): Steps<SendRequest> {
     }
     yield
   }
-  return { records: decodedRecords }
+  return { records: decodedRecords, numbering }
 }
 
 /** Answers with the worst failure, so that a client which checks only the status notices that a record is missing. */

@@ -199,13 +199,17 @@ export function runsOf(records: readonly CheckedRecord[]): RecordRun[] {
   return runs
 }
 
-/** Encodes a run. Without a numbering it has no producer id, so that the partition's producer table does not grow. */
+/**
+ * Encodes a run. Without a numbering it has no producer id, so that the partition's producer table does not grow.
+ * `baseSequence` is the number of records in the request's earlier runs of this partition.
+ */
 export function encodeRun(
   run: RecordRun,
   numbering?: SendNumbering,
+  baseSequence = 0,
 ): { readonly batch: Chunks; readonly bundle?: true } {
   const producer = numbering
-    ? { producerId: numbering.producerId, producerEpoch: numbering.sequence, baseSequence: 0 }
+    ? { producerId: numbering.producerId, producerEpoch: numbering.sequence, baseSequence }
     : noProducer
   const timed = run.map((record) => timedRecord(record, record.terms, record.timestampMs, 0))
   const batchOf = (records: RecordInput[], from = producer): Chunks =>

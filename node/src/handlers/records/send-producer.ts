@@ -2,12 +2,12 @@
 // producer for one topic, and `send` takes it back with a sequence number.
 //
 // An HTTP client does not know the partition of a record, so it cannot count records for each partition. Its sequence
-// number therefore becomes the epoch of a batch that starts at 0. A partition accepts any higher epoch, takes the same
+// number therefore becomes an epoch, in which each partition's records count from 0. A partition accepts any higher epoch, takes the same
 // one for a resend, and refuses a lower one. A resend must reach the partition of the first attempt, so the producer also
 // contains the topic's id and its number of partitions.
 
 import { QuorateError } from '@quorate/protocol'
-import { invalid, type SendRecord, shown } from '@quorate/protocol/private'
+import { invalid, type SendRecord, type SendRequest, shown } from '@quorate/protocol/private'
 import type { ApiRequest } from '../../api/request.ts'
 import { sizeLevel } from '../../limits/level.ts'
 import type { TopicMetadata } from '../../metadata/machine.ts'
@@ -17,7 +17,7 @@ import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { resolveTopic } from '../common/topic-lookup.ts'
 import { newProducerId, type WriteContext } from './write.ts'
 
-/** The producer and the sequence number of a record. */
+/** The producer and the sequence number of a request. */
 export interface SendNumbering {
   readonly producerId: number
   readonly sequence: number
@@ -66,13 +66,21 @@ function* allocatedId(context: WriteContext): Task<number | undefined> {
 }
 
 /** Returns the numbering of a request, or undefined if it has none. Throws if the fields are not valid. */
-export function numberingOf(records: readonly SendRecord[]): SendNumbering | undefined {
-  const record = records.find(
-    ({ producer, sequence, retry }) => producer !== undefined || sequence !== undefined || retry,
-  )
-  if (record === undefined) return undefined
-  const { producer, sequence, retry } = record
-  if (records.length > 1) throw invalid('a record with a producer must be the only one of its send')
+export function numberingOf({ records, numbering = {} }: SendRequest): SendNumbering | undefined {
+  const record = records.find(isNumbered)
+  if (record === undefined && !isNumbered(numbering)) return undefined
+  if (record !== undefined && (records.length > 1 || isNumbered(numbering))) {
+    throw invalid(
+      'a record with a producer must be the only one of its send; give the producer of a batch beside its records',
+    )
+  }
+  // Such records are stored in bundles, and a partition remembers how it has answered only a few of those.
+  if (records.length > 1 && records.some(hasOwnTerms)) {
+    throw invalid(
+      'a batch with a producer cannot have a delay, a timer or an idempotency key; send it with idempotency keys instead',
+    )
+  }
+  const { producer, sequence, retry } = record ?? numbering
   if (producer === undefined || sequence === undefined)
     throw invalid('producer and sequence must be given together, and retry needs both')
   const parts = /^(\d{1,16})-(\d{1,16})-([1-9]\d{0,8})$/.exec(producer)?.slice(1).map(Number)
@@ -80,6 +88,14 @@ export function numberingOf(records: readonly SendRecord[]): SendNumbering | und
     throw invalid(`producer is ${shown(producer)}, which the cluster has not handed out`)
   const [producerId, topicId, partitions] = parts as [number, number, number]
   return { producerId, sequence, topicId, partitions, isRetry: retry === true }
+}
+
+function isNumbered({ producer, sequence, retry }: NonNullable<SendRequest['numbering']>): boolean {
+  return producer !== undefined || sequence !== undefined || retry === true
+}
+
+function hasOwnTerms({ delay, timer, idempotencyKey }: SendRecord): boolean {
+  return (delay ?? timer ?? idempotencyKey) !== undefined
 }
 
 /**

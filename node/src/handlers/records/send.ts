@@ -64,7 +64,7 @@ function* handleSend(context: Context, request: ApiRequest<'send'>): ReplyTask<'
   const { length } = request.body.records
   if (length < 1 || length > sendRecordsMax)
     throw invalid(`a send has 1 to ${sendRecordsMax} records, not ${length}`)
-  const numbering = numberingOf(request.body.records)
+  const numbering = numberingOf(request.body)
   const checks = checkRecords(request.body.records, context.held.clusterTimeMs())
   const records = yield* context.shares.paced(request.caller, checks)
   const highest = records.reduce((most, { partition = 0 }) => Math.max(most, partition), 0)
@@ -97,8 +97,10 @@ function isUnreached(result: Result): boolean {
 /** Writes the runs of a partition one after another, until a record fails. */
 function* store(send: Send, partition: number, runs: readonly RecordRun[]): Task {
   let leftOut: QuorateError | undefined
+  let baseSequence = 0
   for (const run of runs) {
-    const written = leftOut ? [] : yield* write(send, partition, run)
+    const written = leftOut ? [] : yield* write(send, partition, run, baseSequence)
+    baseSequence += run.length
     for (const [index, { at }] of run.entries()) send.results[at] = leftOut ?? written[index]!
     const failed = run.find((_, index) => written[index] instanceof QuorateError)
     if (failed !== undefined) leftOut = afterFailure(failed)
@@ -109,8 +111,17 @@ function* store(send: Send, partition: number, runs: readonly RecordRun[]): Task
  * Writes one run, and returns a result for each record. A write whose answer is missing is repeated only if the
  * partition would recognize it by its sequence number, or each of its records by an idempotency key.
  */
-function* write(send: Send, partition: number, run: RecordRun): Task<Result[]> {
-  const item = { topicId: send.topic.id, partition, ...encodeRun(run, send.numbering) }
+function* write(
+  send: Send,
+  partition: number,
+  run: RecordRun,
+  baseSequence: number,
+): Task<Result[]> {
+  const item = {
+    topicId: send.topic.id,
+    partition,
+    ...encodeRun(run, send.numbering, baseSequence),
+  }
   const isRepeatable =
     send.numbering !== undefined ||
     (run.every(({ terms }) => terms.idempotency !== undefined) &&
@@ -124,7 +135,7 @@ function* write(send: Send, partition: number, run: RecordRun): Task<Result[]> {
     if (!(answer instanceof QuorateError)) {
       const isFirst = send.numbering?.isRetry === false && !isUncertain
       return isFirst && answer.duplicate
-        ? [sequenceInUse()]
+        ? new Array(run.length).fill(sequenceInUse())
         : resultsOf(send, run, answer).map(reported)
     }
     const { code, detail } = answer
@@ -202,7 +213,9 @@ function resultsOf(
 ): Result[] {
   const topic = send.topic.name
   if (bundle === undefined)
-    return run.map((_, index) => storedAt(topic, partition, offset + index, duplicate))
+    return run.map((_, index) =>
+      storedAt(topic, partition, offset < 0 ? offset : offset + index, duplicate),
+    )
   if (duplicate && bundle.receipts.length === 0) {
     const detail = 'the partition no longer remembers how it answered this sequence'
     return [new QuorateError('QUORATE_UNKNOWN_OUTCOME', detail)]

@@ -12,7 +12,12 @@ import {
   splitBatches,
   transactionId,
 } from '@quorate/protocol'
-import { type DelayedRecord, noProducer, type SendRecord } from '@quorate/protocol/private'
+import {
+  type DelayedRecord,
+  noProducer,
+  type SendRecord,
+  type SendRequest,
+} from '@quorate/protocol/private'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { handlers } from '../../../src/handlers/modules.ts'
 import { WriteQueue } from '../../../src/partition/leader/write-service.ts'
@@ -107,6 +112,7 @@ function newProducer(name: string): string {
 function sendAll(
   name: string,
   given: readonly (Omit<Partial<SendRecord>, 'value'> & { value: string })[],
+  numbering: SendRequest['numbering'] = {},
 ): Json {
   const none = { key: undefined, partition: undefined, delay: undefined, ttl: undefined }
   const records = given.map((each) => ({
@@ -119,7 +125,7 @@ function sendAll(
   const handle = handlers.send
   let results: unknown
   const spy = vi.spyOn(handlers, 'send').mockImplementationOnce(function* (context, request) {
-    const reply = yield* handle(context, { ...request, body: { records } })!
+    const reply = yield* handle(context, { ...request, body: { records, numbering } })!
     results = reply.results
     return reply
   })
@@ -336,6 +342,22 @@ describe('send', () => {
     })
     expect(numbered(6)).toMatchObject({ offset: 2, duplicate: false })
     expect(values(name)).toEqual(['v5', 'other', 'v6'])
+  })
+
+  test('stores a batch with a producer once, even if a partition needs several writes for it', () => {
+    const name = create({ partitions: 2 })
+    const numbering = { producer: newProducer(name), sequence: 3 }
+    const records = [0, 0, 1, 0].map((partition) => ({ partition, value: 'x'.repeat(400_000) }))
+    const outcomes = (more: object): unknown[] =>
+      sendAll(name, records, { ...numbering, ...more }).map(
+        ({ offset, duplicate, error }: Json) => error?.code ?? [offset, duplicate],
+      )
+    expect(outcomes({})).toEqual([0, 1, 0, 2].map((offset) => [offset, false]))
+    expect(outcomes({ retry: true })).toEqual([0, 1, 0, 2].map((offset) => [offset, true]))
+    expect(outcomes({}).slice(0, 3)).toEqual(Array(3).fill('QUORATE_PRODUCER_FENCED'))
+    expect(outcomes({ sequence: 4 })).toEqual([3, 4, 1, 5].map((offset) => [offset, false]))
+    const delayed = [{ value: 'a' }, { value: 'b', delay: '1h' }]
+    expect(sendAll(name, delayed, numbering).error.code).toBe('QUORATE_INVALID_ARGUMENT')
   })
 
   test('refuses a producer that is incomplete, malformed, of another topic or in a batch', () => {
