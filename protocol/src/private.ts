@@ -101,6 +101,8 @@ export {
   type PlainLease,
   type PlainMessage,
   type PlainRecord,
+  type PlainSettle,
+  type PlainSettleKind,
   parseLease,
 } from './codecs/plain-types.ts'
 export { type DelayedName, delayedId, parseDelayedId } from './common/delayed-id.ts'

@@ -31,4 +31,5 @@ export const meteredOperations: { readonly [Each in Verb]?: Metering } = {
   'park-list': reads,
   // `+GET` returns a leased message, whose lease could expire while the request waits.
   ack: { direction: 'consume', mayWait: false },
+  'http-settle': { direction: 'consume', mayWait: false },
 }

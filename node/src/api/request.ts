@@ -30,6 +30,8 @@ export interface ApiCall<Each extends Verb> extends Invocation<RequestOf<Each>> 
    * counts as part of its long poll, and a reply with several messages has at most `replyBytesMax`.
    */
   readonly pacing?: { readonly waitedMs: number; readonly replyBytesMax: number } | undefined
+  /** Set if the door can send the values of a `receive` as bytes after its JSON. */
+  readonly takesRawValues?: true
   /**
    * Sends the reply. Either `respond` or `fail` must be called, even if nobody waits, because until then the
    * request counts against the limits of its connection. Only the first call has an effect.

@@ -21,6 +21,7 @@ import { joinModule } from './consumers/join.ts'
 import { plainModule } from './consumers/plain.ts'
 import { receiveModule } from './consumers/receive.ts'
 import { sessionModule } from './consumers/session.ts'
+import { settleBatchModule } from './consumers/settle-batch.ts'
 import { deadLetterListModule } from './dead-letters/list.ts'
 import { deadLetterTakeModule } from './dead-letters/take.ts'
 import { diagnoseModule } from './doctor/diagnose.ts'
@@ -88,6 +89,7 @@ const modules = [
   changesModule,
   connectionsModule,
   receiveModule,
+  settleBatchModule,
   browseModule,
   cancelModule,
   delayedModule,

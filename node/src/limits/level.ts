@@ -79,6 +79,7 @@ import { firstLevel } from '@quorate/protocol/private'
  *   The access table has quotas, with the command `set-default-quota`, and the credentials `certificate` and `oidc`.
  *   It also has the command `alter-users`, the grant `acl`, the `principal` of a grant, the credential `scram`, and users
  *   without a credential.
+ *   Requests between nodes settle several leases of plain clients, and return leased messages as encoded JSON.
  *   Requests between nodes ask what the users send and read, and how large the topics are.
  *
  * Topic options name their own levels, in protocol/src/options/topic-options.ts. From level 6 on, `create-topic`

@@ -11,6 +11,7 @@ import { gunzipSync } from 'node:zlib'
 import { chunksOf, type ErrorCode, errorBody, joinChunks, QuorateError } from '@quorate/protocol'
 import type { SendRequest } from '@quorate/protocol/private'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { ReceivedMessages } from '../../src/api/received-messages.ts'
 import { cookieLifetimeMs, loginOfCookie } from '../../src/doors/http/cookie.ts'
 import { PacedSocket } from '../../src/doors/http/paced-socket.io.ts'
 import { ada, lockedTable, openApiDoor } from './http-api-door.ts'
@@ -98,7 +99,8 @@ describe('a request to the HTTP API', () => {
       [[`${send}/batch`, { records: [{ value: 'a' }, 7] }], 400, 'records[1]: a record must be'],
       [['POST leases/null/ack'], 400, '"null" is not a lease'],
       [['POST leases/ack', { leases: ['n1.1', 'null'] }], 400, '"null" is not a lease'],
-      [['POST leases/ack', { leases: Array(101).fill('n1.1') }], 400, '100'],
+      [['POST leases/ack', { leases: Array(1001).fill('n1.1') }], 400, '1000'],
+      [['POST groups/g/topics/t/receive', { max: 1001 }], 400, '1000'],
       [['POST leases/ack', { lease: 'n1.1' }], 400, 'did you mean leases?'],
       [['POST leases/n1.1/fail', { terminal: true, delay: 5 }], 400, 'cannot have a delay'],
     ]
@@ -156,20 +158,35 @@ describe('a request to the HTTP API', () => {
     expect(await answerTo('malformed\r\n')).toMatch(/^HTTP\/1.1 400 /)
   })
 
-  test('acknowledges each lease of a batch on its own, and returns the results in order', async () => {
+  test('passes on a batch of leases, and the producer of a batch of records, as one call', async () => {
     const { ask, calls, script } = await openApiDoor()
-    const refusal = new QuorateError('QUORATE_PERMISSION')
-    script.serve = (call) => {
-      if (calls.length < 2) return
-      call.fail(refusal)
-      calls[0]!.respond({ ok: true })
-    }
-    const { status, json } = await ask('POST leases/ack', { leases: ['n2.4-1', 'n3.5-1'] })
-    expect([status, json]).toEqual([200, { results: [{ ok: true }, errorBody(refusal)] }])
+    script.serve = (call) => call.respond({ results: [{ ok: true }] } as never)
+    await ask('POST leases/ack', { leases: ['n2.4-1', 'n3.5-1'] })
+    await ask('POST leases/give-back', { leases: ['n2.4-1'] })
+    await ask('POST groups/g/topics/t/receive', { max: 1000 })
+    const numbering = { producer: '1-2-3', sequence: 4, retry: true }
+    await ask('POST topics/t/records/batch', { records: [{ value: 'a' }], ...numbering })
+    const lease = { node: 'n2', id: '4-1' }
     expect(calls.map(({ body }) => body)).toEqual([
-      { lease: { node: 'n2', id: '4-1' }, kind: 'ack' },
-      { lease: { node: 'n3', id: '5-1' }, kind: 'ack' },
+      { kind: 'ack', leases: [lease, { node: 'n3', id: '5-1' }] },
+      { kind: 'give-back', leases: [lease] },
+      { max: 1000 },
+      { records: [expect.anything()], numbering },
     ])
+  })
+
+  test('asks for raw values only if Accept names their media type', async () => {
+    const { ask, calls, script } = await openApiDoor()
+    const type = 'application/vnd.quorate.messages'
+    script.serve = (call) =>
+      call.respond(new ReceivedMessages([], true, call.takesRawValues === true) as never)
+    const types: unknown[] = []
+    for (const accept of ['*/*', `${type};q=0, */*`, `application/json, ${type}`]) {
+      const { headers, bytes } = await ask('POST groups/g/topics/t/receive', {}, { accept })
+      expect(bytes.toString()).toBe('{"messages":[],"isolated":true}\n')
+      types.push(headers['content-type'])
+    }
+    expect([calls.length, types]).toEqual([3, ['application/json', 'application/json', type]])
   })
 
   test('settles a lease, and returns its value as bytes that no browser interprets', async () => {

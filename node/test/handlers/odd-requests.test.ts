@@ -22,6 +22,7 @@ type Unchecked =
   | WithoutBody
   | `kafka-${string}`
   | 'http-connections'
+  | 'http-settle'
   | 'produce'
   | 'send'
   | 'write'

@@ -1,6 +1,7 @@
 // The requests and replies of `produce`, `next` and `ack` as values. These operations serve clients that do
 // not use the quorate library, and each protocol adapter has its own encoding for them.
 import type { Chunks } from '../bytes/chunks.ts'
+import type { ErrorBody } from '../errors/error.ts'
 import type { RecordHeader } from '../records/record-codec.ts'
 
 /** One record from a client that does not build record batches. */
@@ -53,6 +54,20 @@ export type PlainAck = { readonly lease: PlainLease } & (
   | { readonly kind: 'value' }
   | { readonly kind: 'fail' | 'terminal'; readonly error: string; readonly afterMs?: number }
 )
+
+/** The ways in which several leases can end together. */
+export type PlainSettleKind = 'ack' | 'give-back'
+
+/** An `http-settle` request. */
+export interface PlainSettle {
+  readonly kind: PlainSettleKind
+  readonly leases: readonly PlainLease[]
+}
+
+/** The reply to `http-settle`. It has a result for each lease, in the order of the request. */
+export interface PlainSettleReply {
+  readonly results: readonly ({ readonly ok: true } | ErrorBody)[]
+}
 
 /** The reply to `ack`. The kind `value` returns the message with its raw `value`, and all other kinds return `ok`. */
 export type PlainAckReply = { readonly ok: true } | PlainMessage

@@ -2,10 +2,11 @@
 
 import { connectionsReply, connectionsRequest } from '../bodies/activity-bodies.ts'
 import { newProducer } from '../bodies/send-bodies.ts'
+import type { PlainSettle, PlainSettleReply } from '../codecs/plain-types.ts'
 import { nothing } from './changes.ts'
 import { sizeLevel } from './feature-levels.ts'
-import { empty, operation } from './operation.ts'
-import { monitor, onTopic } from './rights.ts'
+import { empty, encoded, operation } from './operation.ts'
+import { login, monitor, onTopic } from './rights.ts'
 
 export const httpOperations = {
   'http-producer': operation({
@@ -18,6 +19,16 @@ export const httpOperations = {
     changes: nothing,
     retry: 'safe',
     servedBy: 'any',
+  }),
+  'http-settle': operation({
+    meaning: 'Acknowledges or gives back several messages, and returns a result for each.',
+    request: encoded<PlainSettle>('a list of leases'),
+    reply: encoded<PlainSettleReply>('a list of results'),
+    // The handler checks the right to the group of each lease.
+    needs: login,
+    changes: nothing,
+    retry: 'unsafe',
+    servedBy: 'forward',
   }),
   'http-connections': operation({
     meaning: 'Lists the connections of NATS and Kafka clients, with their users.',

@@ -59,7 +59,8 @@ export const httpRoutes = {
 
   receive: { method: 'POST', path: '/groups/{group}/topics/{topic}/receive', verb: 'receive' },
   acknowledge: { method: 'POST', path: '/leases/{lease}/ack', verb: 'ack' },
-  acknowledgeBatch: { method: 'POST', path: '/leases/ack', verb: 'ack' },
+  acknowledgeBatch: { method: 'POST', path: '/leases/ack', verb: 'http-settle' },
+  giveBack: { method: 'POST', path: '/leases/give-back', verb: 'http-settle' },
   fail: { method: 'POST', path: '/leases/{lease}/fail', verb: 'ack' },
   extend: { method: 'POST', path: '/leases/{lease}/extend', verb: 'ack' },
   leasedValue: { method: 'GET', path: '/leases/{lease}/value', verb: 'ack' },

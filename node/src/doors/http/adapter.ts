@@ -13,6 +13,8 @@ export interface Adapter {
   readonly summary?: string
   /** The status of a successful response, if it is not 200. */
   readonly status?: number
+  /** Replaces the schema of the operation's request, if the route has other limits. */
+  readonly request?: JsonSchema
   /** The fields of the operation's request that the route does not offer. */
   readonly without?: readonly string[]
   /** The values of required fields that the client may leave out. */
@@ -21,11 +23,6 @@ export interface Adapter {
   decode?(path: RequestFields, received: ReceivedRequest): unknown
   /** Replaces `decode` for a route whose requests can take long to decode. */
   decodeInSteps?(received: ReceivedRequest): Steps<unknown>
-  /**
-   * Set if `decode` returns a list of requests. Each is authorized and run on its own, and the response has the reply or
-   * the error of each in `results`.
-   */
-  readonly runsEach?: true
   /** The members of the body that are decoded from their JSON text instead of their value. */
   readonly verbatim?: Verbatim
   /** Turns the operation's reply into the response. */

@@ -21,6 +21,7 @@ import { openStream, retryAnswer } from './event-stream.io.ts'
 import { type Exchange, waitMsOf } from './exchange.io.ts'
 import { type ApiNode, type HttpIdentity, identify, lapseOf, requireLogin } from './identity.ts'
 import { parseBody } from './json-body.ts'
+import { acceptsRawValues } from './lease-adapters.ts'
 import type { HttpLimits } from './limits.ts'
 import { openApiDocument } from './openapi.ts'
 import { hostProblem, type KnownSites, originProblem, urlOfHost } from './origins.ts'
@@ -29,14 +30,7 @@ import { QuotaGate } from './quota-gate.io.ts'
 import { RequestQuota } from './request-quota.io.ts'
 import { type PathParameters, Router } from './router.ts'
 import { SessionRoutes } from './session-routes.io.ts'
-import {
-  type ApiAnswer,
-  apiHeaders,
-  bodyOfError,
-  bytesOfBody,
-  errorAnswer,
-  HttpError,
-} from './statuses.ts'
+import { type ApiAnswer, apiHeaders, bytesOfBody, errorAnswer, HttpError } from './statuses.ts'
 
 export interface ApiOptions {
   readonly log: EventLog
@@ -220,14 +214,6 @@ export class HttpApi {
       })
       return undefined
     }
-    if (endpoint.runsEach) {
-      const results = (invocation.body as readonly unknown[]).map((body) =>
-        call({ ...invocation, body }).catch((thrown: unknown) =>
-          bodyOfError(this.#errorOf(thrown, exchange)),
-        ),
-      )
-      return { status: 200, body: { results: await Promise.all(results) } }
-    }
     const before = performance.eventLoopUtilization()
     const reply = await call(invocation)
     // The console repeats a request less often the longer it keeps the node busy. Waiting for other nodes does not count.
@@ -271,7 +257,9 @@ export class HttpApi {
       const body = bytes === undefined ? {} : yield* parseBody(bytes, endpoint.verbatim)
       return yield* decodedBody(endpoint, path, { query: url.query, body, idempotencyKey })
     }
-    return { ...target, body: await exchange.compute(shares, decode()) }
+    const body = await exchange.compute(shares, decode())
+    const isRaw = endpoint.verb === 'receive' && acceptsRawValues(exchange.incoming.headers.accept)
+    return isRaw ? { ...target, body, takesRawValues: true } : { ...target, body }
   }
 
   /** Runs a call that may wait for a long time. It rejects as soon as the login ends, so no later record is revealed. */

@@ -14,7 +14,15 @@ import type { ApiCall } from '../../api/request.ts'
 import type { Steps } from '../../scheduling/steps.ts'
 import type { Adapter } from './adapter.ts'
 import type { ReceivedRequest } from './json-body.ts'
-import { acknowledge, acknowledgeBatch, extend, fail, leasedValue } from './lease-adapters.ts'
+import {
+  acknowledge,
+  acknowledgeBatch,
+  extend,
+  fail,
+  giveBack,
+  leasedValue,
+  receive,
+} from './lease-adapters.ts'
 import {
   checkName,
   coerced,
@@ -46,10 +54,12 @@ export interface RoutedRequest {
   readonly group: string
   readonly body: unknown
   readonly pacing?: ApiCall<Verb>['pacing']
+  readonly takesRawValues?: true
 }
 
 const adapters: { readonly [Id in HttpRouteId]?: Adapter } = {
-  ...{ sendRecord, sendBatch, acknowledge, acknowledgeBatch, fail, extend, leasedValue },
+  ...{ sendRecord, sendBatch, receive },
+  ...{ acknowledge, acknowledgeBatch, giveBack, fail, extend, leasedValue },
   createTopic: { status: 201 },
   // Only the client library has a use for these fields.
   configureGroup: { without: ['marks', 'reversible'] },
@@ -78,7 +88,7 @@ function endpointOf(id: HttpRouteId): Endpoint {
   const route: HttpRoute = httpRoutes[id]
   const adapter = adapters[id] ?? {}
   const { meaning, request } = operationOf(route.verb)
-  const { properties = {}, required = [] } = request
+  const { properties = {}, required = [] } = adapter.request ?? request
   const inPath = route.path.match(/(?<=\{)\w+/g) ?? []
   const taken = [...inPath, ...(adapter.without ?? [])]
   const others = Object.entries(properties).filter(([name]) => !taken.includes(name))
@@ -132,7 +142,7 @@ function requestOf(
   const given = Object.entries({ ...endpoint.defaults, ...query, ...body, ...path })
   // The names of the topic and the group are usually not fields of the request.
   const fields = given.filter(([name]) => Object.hasOwn(request.properties ?? {}, name))
-  return validated(request, Object.fromEntries(fields), endpoint.id)
+  return validated(endpoint.request ?? request, Object.fromEntries(fields), endpoint.id)
 }
 
 /** Decodes the parameters of a path that matches the endpoint. Throws a QuorateError if one is malformed. */

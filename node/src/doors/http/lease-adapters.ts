@@ -1,18 +1,23 @@
-// Decodes the routes below /leases, which are all the operation `ack`.
+// Decodes `receive` and the routes below /leases. Those are the operation `ack` for one lease, and `http-settle` for several.
 
 import { emptyChunks, joinChunks, keptError, nextHeaders } from '@quorate/protocol'
 import {
   duration,
   errorReply,
+  type JsonSchema,
   operationOf,
   type PlainAck,
   type PlainLease,
   type PlainMessage,
+  type PlainSettle,
+  type PlainSettleKind,
   parseLease,
   quietDurationMs,
+  type ReplyOf,
   type Schema,
   validated,
 } from '@quorate/protocol/private'
+import { ReceivedMessages } from '../../api/received-messages.ts'
 import { limits } from '../../limits/limits.ts'
 import { durationText } from '../../text/units.ts'
 import type { Adapter } from './adapter.ts'
@@ -41,32 +46,77 @@ export const acknowledge = withoutBody(
 )
 export const extend = withoutBody('renew', 'Extends the lease of a message to 30 seconds from now.')
 
-/** A batch can acknowledge as many messages as one `receive` returns. */
+/** The most messages that one request receives or settles. A NATS reply has room for the subjects of only 100. */
+const batchMax = 1000
+
+const { request: receiveRequest } = operationOf('receive')
+
+export const receive: Adapter = {
+  request: {
+    ...receiveRequest,
+    properties: {
+      ...receiveRequest.properties,
+      max: { ...receiveRequest.properties?.['max'], maximum: batchMax },
+    },
+  },
+  encode: (reply: ReplyOf<'receive'>) => {
+    if (!(reply instanceof ReceivedMessages)) return { status: 200, body: reply }
+    const headers = reply.hasRawValues ? { 'content-type': rawValuesType } : {}
+    return { status: 200, headers, body: reply.toBytes() }
+  },
+}
+
+/** The media type of a reply to `receive` whose values follow its JSON as bytes. */
+const rawValuesType = 'application/vnd.quorate.messages'
+
+/** Returns true if the header `Accept` names that type. A wildcard does not count, because most clients send one. */
+export function acceptsRawValues(accept = ''): boolean {
+  return accept.split(',').some((range) => {
+    const [type = '', ...parameters] = range.toLowerCase().split(';')
+    const isRefused = parameters.some((each) => /^q=0(\.0*)?$/.test(each.trim()))
+    return type.trim() === rawValuesType && !isRefused
+  })
+}
+
 const leaseList: Schema<{ readonly leases: readonly string[] }> = {
   title: 'LeaseList',
   type: 'object',
-  properties: { leases: { type: 'array', items: { type: 'string' }, minItems: 1, maxItems: 100 } },
+  properties: {
+    leases: { type: 'array', items: { type: 'string' }, minItems: 1, maxItems: batchMax },
+  },
   required: ['leases'],
   additionalProperties: false,
 }
 
-export const acknowledgeBatch: Adapter = {
-  summary: 'Acknowledges several messages, and returns a result for each.',
-  body: leaseList,
-  reply: {
-    title: 'AckResults',
-    type: 'object',
-    properties: {
-      results: { type: 'array', items: { anyOf: [operationOf('ack').reply, errorReply] } },
+const ackResults: JsonSchema = {
+  title: 'AckResults',
+  type: 'object',
+  properties: {
+    results: { type: 'array', items: { anyOf: [operationOf('ack').reply, errorReply] } },
+  },
+  required: ['results'],
+}
+
+export const acknowledgeBatch = ofSeveral(
+  'ack',
+  'Acknowledges several messages, and returns a result for each.',
+)
+export const giveBack = ofSeveral(
+  'give-back',
+  'Ends the leases of messages that have not been started, without counting an attempt.',
+)
+
+function ofSeveral(kind: PlainSettleKind, summary: string): Adapter {
+  return {
+    summary,
+    body: leaseList,
+    reply: ackResults,
+    decode: (_path, { body }): PlainSettle => {
+      for (const name of Object.keys(body)) checkName('body field', name, ['leases'])
+      const { leases } = validated(leaseList, body, 'the body')
+      return { kind, leases: leases.map((lease) => leaseIn({ lease })) }
     },
-    required: ['results'],
-  },
-  runsEach: true,
-  decode: (_path, { body }): PlainAck[] => {
-    for (const name of Object.keys(body)) checkName('body field', name, ['leases'])
-    const { leases } = validated(leaseList, body, 'the body')
-    return leases.map((lease) => ({ lease: leaseIn({ lease }), kind: 'ack' }))
-  },
+  }
 }
 
 export const leasedValue: Adapter = {

@@ -10,7 +10,7 @@ import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
 import { letterTopicOf } from '../../metadata/letter-topics.ts'
 import { required } from '../../observe/invariants.ts'
-import type { PlainDelivery } from '../../partition/delivery/local-groups.ts'
+import type { PlainDelivery, PlainSettled } from '../../partition/delivery/local-groups.ts'
 import { groupOfLease } from '../../partition/delivery/plain-consumers.ts'
 import {
   type Deadline,
@@ -182,7 +182,7 @@ function* handleAck(context: Context, request: ApiRequest<'ack'>): ReplyTask<'ac
   if (settlement.kind === 'renew') return replyOf(groups.plain.renew(lease.id) ? 'done' : 'lost')
   if (settlement.kind === 'value') return yield* readLeased(context, lease.id)
   return replyOf(
-    yield* waitFor<AckResult>((resume) => groups.plain.settle(lease.id, settlement, resume)),
+    yield* waitFor<PlainSettled>((resume) => groups.plain.settle(lease.id, settlement, resume)),
   )
 }
 
@@ -197,11 +197,11 @@ function* forwardAck(
   // A node of an earlier version refuses a `-NAK` that has only a reason. The failure must count there too.
   if (error.code === 'QUORATE_INVALID_REQUEST' && body.kind === 'fail' && body.error !== '-NAK')
     return yield* forwardAck(context, request, { ...body, error: '-NAK' })
-  throw isReply ? error : unreachable(body.lease, error)
+  throw isReply ? error : unreachable(body.lease.node, error)
 }
 
 /** Explains an error that came from the link to the lease's node. */
-function unreachable({ node }: PlainLease, { code, outcome, detail }: QuorateError): QuorateError {
+export function unreachable(node: string, { code, outcome, detail }: QuorateError): QuorateError {
   if (code === 'QUORATE_OVERLOADED') return new QuorateError(code, detail, { outcome })
   const explained = `node ${node}, which holds the lease, does not answer; unless the message was settled, it will be delivered again`
   return new QuorateError(code, explained, { outcome })
@@ -233,13 +233,18 @@ export function giveBack({ cluster, groups, peers }: Context, lease: PlainLease)
     )
 }
 
-type AckResult = 'done' | 'lost' | 'retry' | 'unknown'
+function replyOf(result: PlainSettled): PlainAckReply {
+  const error = errorOfAck(result)
+  if (error !== undefined) throw error
+  return { ok: true }
+}
 
-function replyOf(result: AckResult): PlainAckReply {
-  if (result === 'done') return { ok: true }
-  if (result === 'unknown') throw new QuorateError('QUORATE_UNKNOWN_OUTCOME')
-  if (result === 'retry') throw new QuorateError('QUORATE_OVERLOADED', 'send the ack again')
-  throw leaseLost()
+/** Returns the error that a client gets for this result of a settlement, or undefined if it has succeeded. */
+export function errorOfAck(result: PlainSettled): QuorateError | undefined {
+  if (result === 'done') return undefined
+  if (result === 'unknown') return new QuorateError('QUORATE_UNKNOWN_OUTCOME')
+  if (result === 'retry') return new QuorateError('QUORATE_OVERLOADED', 'send the ack again')
+  return leaseLost()
 }
 
 function leaseLost(): QuorateError {

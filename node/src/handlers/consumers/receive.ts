@@ -3,15 +3,17 @@
 // any of them may get a record or become a leader. Messages that are leased but not sent are given back.
 
 import { QuorateError } from '@quorate/protocol'
-import { parseLease } from '@quorate/protocol/private'
+import { byteLengthOf, ReceivedMessages } from '../../api/received-messages.ts'
 import type { ApiRequest } from '../../api/request.ts'
+import { sizeLevel } from '../../limits/level.ts'
 import { limits } from '../../limits/limits.ts'
 import type { GroupRecord } from '../../metadata/group-record.ts'
-import { invariant, required } from '../../observe/invariants.ts'
+import { invariant } from '../../observe/invariants.ts'
 import {
   type Deadline,
   deadlineIn,
   race,
+  runTask,
   Signal,
   sleep,
   spawn,
@@ -20,11 +22,18 @@ import {
 import type { Authorizing } from '../common/authorize.ts'
 import { handlerModule, type Needs, type ReplyTask } from '../common/context.ts'
 import { endWaitMethod, waitSliceMs } from '../common/long-polls.ts'
-import { callPeer } from '../common/peer-calls.ts'
+import { inBackground } from '../common/peer-calls.ts'
 import { checkStillAllowed, recordsBytesMax } from '../common/record-replies.ts'
 import { checkExists } from '../common/topic-lookup.ts'
-import { giveBack, leadersOf, plainGroup, silenceMs } from './plain.ts'
-import { type Leased, leaseMethod } from './receive-leader.ts'
+import { leadersOf, plainGroup, silenceMs } from './plain.ts'
+import {
+  type Leased,
+  type LeasedMessage,
+  leaseAt,
+  leaseMethod,
+  olderLeaseMethod,
+} from './receive-leader.ts'
+import { settleAt } from './settle-batch.ts'
 
 type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'longPolls' | 'held'>
 
@@ -34,6 +43,8 @@ const retryMs = 200
 const leaderGraceMs = 400
 /** A door adds at most this many bytes to each message of a reply, such as its ack subject. */
 const addedBytes = 192
+/** The most messages in a reply while the cluster may have nodes that acknowledge no more with one request. */
+const olderBatchMax = 100
 
 function* handleReceive(context: Context, request: ApiRequest<'receive'>): ReplyTask<'receive'> {
   const { waitMs = limits.plainWaitMs } = request.body
@@ -44,18 +55,19 @@ function* handleReceive(context: Context, request: ApiRequest<'receive'>): Reply
     yield* batch.collect(deadline)
     yield* checkStillAllowed(context, request)
     const sent = request.caller.closed ? [] : batch.messages.splice(0)
-    return {
-      messages: sent.map(({ message }) => message),
-      ...(batch.isIsolated && { isolated: true }),
-    }
+    return new ReceivedMessages(sent, batch.isIsolated, batch.hasRawValues)
   } finally {
     giveBackAll(context, batch.messages)
   }
 }
 
+/** Gives back messages that no client has seen. If a request for that is lost, their leases simply expire. */
 function giveBackAll(context: Context, messages: Leased['messages']): void {
-  for (const { message } of messages)
-    giveBack(context, required(parseLease(message.lease), 'a node issues valid leases'))
+  const leases = messages.map(({ lease }) => lease)
+  for (const node of new Set(leases.map((lease) => lease.node))) {
+    const ids = leases.filter((lease) => lease.node === node).map(({ id }) => id)
+    runTask(inBackground(context), settleAt(context, node, 'give-back', ids))
+  }
 }
 
 /** Collects the messages for one `receive` request. */
@@ -64,9 +76,13 @@ class Batch {
   readonly #request: ApiRequest<'receive'>
   readonly #group: GroupRecord
   readonly #id: string
-  readonly messages: Leased['messages'][number][] = []
+  readonly #recordsMax: number
+  /** The bytes that a reply has left after `messages`. */
+  #roomBytes = recordsBytesMax
+  readonly messages: LeasedMessage[] = []
   /** True if the only message is suspected of crashing its consumer. */
   isIsolated = false
+  readonly hasRawValues: boolean
   /** The nodes whose answer is outstanding. */
   readonly #asked = new Set<string>()
   /** True once a leader has answered, so that running out of time means "no message" instead of "no leader". */
@@ -81,6 +97,10 @@ class Batch {
     this.#request = request
     this.#group = group
     this.#id = context.metadataLog.requestId()
+    const { max = 1 } = request.body
+    const hasLevel = context.cluster.level.has(sizeLevel)
+    this.#recordsMax = hasLevel ? max : Math.min(max, olderBatchMax)
+    this.hasRawValues = hasLevel && request.takesRawValues === true
   }
 
   *collect(deadline: Deadline): Task {
@@ -105,11 +125,7 @@ class Batch {
   }
 
   get #roomRecords(): number {
-    return (this.#request.body.max ?? 1) - this.messages.length
-  }
-
-  get #roomBytes(): number {
-    return this.messages.reduce((room, { bytes }) => room - bytes, recordsBytesMax)
+    return this.#recordsMax - this.messages.length
   }
 
   /** The first message always counts as fitting, so that a door can fail one that is too large for its caller. */
@@ -151,13 +167,13 @@ class Batch {
     const { topic, body } = this.#request
     const asker = { id: this.#id, node: this.#context.cluster.self, groupId: this.#group.id, topic }
     const room = { max: this.#roomRecords, bytesMax: this.#roomBytes }
-    const wanted = { ...asker, ...room, member: body.member, waitMs }
+    const wanted = { ...asker, ...room, member: body.member, waitMs, rawValues: this.hasRawValues }
     invariant(room.max > 0, 'a full batch asks for no more messages')
     this.#asked.add(node)
     try {
-      const outcome = yield* callPeer(this.#context, node, leaseMethod, wanted)
+      const leased = yield* leaseAt(this.#context, node, wanted)
       this.#asked.delete(node)
-      if ('value' in outcome) this.#add(outcome.value)
+      if (leased !== undefined) this.#add(leased)
     } catch (error) {
       if (this.#complete.hasFired) throw error
       // `collect` may not be waiting for this call any more, but it must end, so that its messages are given back.
@@ -172,12 +188,17 @@ class Batch {
       return
     }
     this.isIsolated = isIsolated
-    if (isIsolated) giveBackAll(this.#context, this.messages.splice(0))
+    if (isIsolated) {
+      giveBackAll(this.#context, this.messages.splice(0))
+      this.#roomBytes = recordsBytesMax
+    }
     const extra = messages.filter((each) => {
-      const fits =
-        this.#roomRecords > 0 && each.bytes <= this.#roomBytes && this.#fitsCaller(each.bytes)
-      if (fits) this.messages.push(each)
-      return !fits
+      const bytes = byteLengthOf(each)
+      const fits = this.#roomRecords > 0 && bytes <= this.#roomBytes && this.#fitsCaller(bytes)
+      if (!fits) return true
+      this.messages.push(each)
+      this.#roomBytes -= bytes
+      return false
     })
     giveBackAll(this.#context, extra)
     const isFull = isIsolated || extra.length > 0 || this.#roomRecords === 0
@@ -185,4 +206,7 @@ class Batch {
   }
 }
 
-export const receiveModule = handlerModule({ receive: handleReceive }, [leaseMethod])
+export const receiveModule = handlerModule({ receive: handleReceive }, [
+  leaseMethod,
+  olderLeaseMethod,
+])

@@ -163,10 +163,12 @@ export interface PlainConsumers {
    * Settles a leased record, and calls `done` after the commit. `unknown` means that leadership ended first,
    * and that the next leader may still commit the settlement.
    */
-  settle(
-    lease: string,
+  settle(lease: string, how: PlainSettlement, done: (result: PlainSettled) => void): void
+  /** Works like `settle` for several leases. `done` gets their results in the same order, after the last commit. */
+  settleAll(
+    leases: readonly string[],
     how: PlainSettlement,
-    done: (result: SettlementResult | 'unknown') => void,
+    done: (results: PlainSettled[]) => void,
   ): void
   /** Extends a lease. Returns false if it has already ended. */
   renew(lease: string): boolean
@@ -186,6 +188,7 @@ export interface PlainWanted {
 }
 
 export type PlainSettlement = Pick<Settlement, 'kind' | 'afterMs' | 'error'>
+export type PlainSettled = SettlementResult | 'unknown'
 
 export interface PlainDelivery {
   /** The id of the lease. It consists of digits and `-`, and is never reused. */

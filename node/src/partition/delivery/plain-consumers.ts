@@ -7,7 +7,6 @@ import {
   type GroupMember,
   QuorateError,
   type RunName,
-  type SettlementResult,
   type WalkedBatch,
 } from '@quorate/protocol'
 import type { CallResult } from '../../api/request.ts'
@@ -20,7 +19,13 @@ import type { Leases, Run } from '../leases/leases.ts'
 import { Member, type Recipient } from '../leases/member.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { GroupDelivery } from './group-delivery.ts'
-import type { PlainConsumers, PlainDelivery, PlainSettlement, PlainWanted } from './local-groups.ts'
+import type {
+  PlainConsumers,
+  PlainDelivery,
+  PlainSettled,
+  PlainSettlement,
+  PlainWanted,
+} from './local-groups.ts'
 
 interface Lease {
   readonly run: Run
@@ -135,24 +140,43 @@ export class PlainLeases implements PlainConsumers {
     )
   }
 
-  settle(
-    name: string,
+  settle(name: string, how: PlainSettlement, done: (result: PlainSettled) => void): void {
+    this.settleAll([name], how, ([result]) => done(required(result, 'each lease has a result')))
+  }
+
+  settleAll(
+    names: readonly string[],
     how: PlainSettlement,
-    done: (result: SettlementResult | 'unknown') => void,
+    done: (results: PlainSettled[]) => void,
   ): void {
-    const lease = this.#leases.get(name)
-    const delivery = this.#deliveryOf(lease)
-    if (lease === undefined || delivery === undefined) {
-      done('lost')
-      return
-    }
-    this.#heardOf(lease.run.member)
-    const result = delivery.settle(lease.run.member, { ...lease.of, ...how })
-    if (result !== 'retry') this.#leases.delete(name)
-    delivery.writer.afterCommit((isCommitted) => {
-      const uncommitted = result === 'done' ? 'unknown' : 'lost'
-      this.#dispatcher.soon(() => done(isCommitted ? result : uncommitted))
+    /** For each partition, the positions of its leases in `names`. */
+    const positions = new Map<GroupDelivery, number[]>()
+    const nowMs = this.#dispatcher.nowMs()
+    let heard: Member | undefined
+    const results = names.map((name, at): PlainSettled => {
+      const lease = this.#leases.get(name)
+      const delivery = this.#deliveryOf(lease)
+      if (lease === undefined || delivery === undefined) return 'lost'
+      const { member } = lease.run
+      if (member !== heard) this.#heardOf(member)
+      heard = member
+      const { member: number, partition, term, token, offset } = lease.of
+      const settlement = { member: number, partition, term, token, offset, ...how }
+      const result = delivery.settle(member, settlement, nowMs)
+      if (result !== 'retry') this.#leases.delete(name)
+      if (positions.get(delivery)?.push(at) === undefined) positions.set(delivery, [at])
+      return result
     })
+    let uncommitted = positions.size
+    if (uncommitted === 0) done(results)
+    for (const [delivery, own] of positions) {
+      delivery.writer.afterCommit((isCommitted) => {
+        if (!isCommitted)
+          for (const at of own) results[at] = results[at] === 'done' ? 'unknown' : 'lost'
+        uncommitted -= 1
+        if (uncommitted === 0) this.#dispatcher.soon(() => done(results))
+      })
+    }
   }
 
   renew(name: string): boolean {
