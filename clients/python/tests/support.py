@@ -13,6 +13,7 @@ import time
 from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
+from functools import partial
 from http.client import HTTPSConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -152,7 +153,10 @@ def children(process):
 
 
 class Proxy(ThreadingHTTPServer):
-    """`rules` maps the end of a path to a function. It gets a function that asks the cluster, and returns the reply."""
+    """`rules` maps the end of a path to a function. It gets a function that asks the cluster, and returns the reply.
+
+    The attribute `body` of that function is the request's body.
+    """
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Forwarder)
@@ -172,7 +176,9 @@ class Forwarder(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         rule = next((rule for end, rule in self.server.rules.items() if self.path.endswith(end)), lambda ask: ask())
         media_type = self.headers.get("Content-Type", "text/plain")
-        if reply := rule(lambda: forward(self.command, self.path, body, media_type)):
+        ask = partial(forward, self.command, self.path, body, media_type)
+        ask.body = json.loads(body or "null")
+        if reply := rule(ask):
             self.send_response(reply[0])
             self.send_header("Content-Type", "application/json")
             self.end_headers()

@@ -48,6 +48,7 @@ def test_programs_of_the_manual(tmp_path, monkeypatch):
             threads.submit(run, "worker.py", ["welcome, ada", "not an address: nobody"], signal.SIGINT),
             threads.submit(run, "async_worker.py", ["hello, ada", "hello, nobody"], signal.SIGTERM),
             threads.submit(run, "token_login.py"),
+            threads.submit(run, "batches.py", ["stored 1000 records\nstored 1000 records\nstored 500 records\n"]),
             threads.submit(run, "later.py", ["True\nTrue\nTrue\n"]),
             threads.submit(run, "hello.py", ["Ada"], signal.SIGINT),
         ]:

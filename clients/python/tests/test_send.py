@@ -165,8 +165,7 @@ def test_sends_go_on_in_a_topic_that_was_created_again(client, topic):
 
 
 def test_concurrent_sends_are_each_stored_once(client, topic, monkeypatch):
-    for module in ("_producers", "_sender"):
-        monkeypatch.setattr(f"quorate.{module}.SEQUENCE_MAX", 3)
+    monkeypatch.setattr("quorate._producers.SEQUENCE_MAX", 3)
     with ThreadPoolExecutor(16) as threads:
         sent = list(threads.map(lambda value: client.send(topic, value), range(200)))
     assert len({each.id for each in sent}) == 200

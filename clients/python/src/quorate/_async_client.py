@@ -3,17 +3,19 @@
 import asyncio
 import contextvars
 import sys
+from collections.abc import Iterable
 from contextlib import AbstractContextManager, nullcontext
 from datetime import timedelta
 from typing import Self, Unpack
 from uuid import UUID
 
 from ._asyncio_tasks import AsyncioTasks
+from ._batches import BatchRecord
 from ._config import Servers, seconds
 from ._errors import closed
 from ._login import FilePath, Login, LoginOptions, checked_options
 from ._nodes import Nodes
-from ._records import SendOptions, Sent
+from ._records import Codec, SendOptions, Sent
 from ._sender import Sender
 from ._tasks import Handler, check_handler
 from ._worker import ConsumeOptions, Worker, current_worker
@@ -41,6 +43,17 @@ class AsyncClient:
     async def send(self, topic: str, value: object, **options: Unpack[SendOptions]) -> Sent:
         """Stores a record once, and returns when a quorum has it on disk. See `Client.send`."""
         return await self._open_sender().send(topic, value, options)
+
+    async def send_batch(
+        self,
+        topic: str,
+        records: Iterable[BatchRecord],
+        *,
+        codec: Codec = "json",
+        idempotency_key: str | UUID | None = None,
+    ) -> list[Sent]:
+        """Stores up to 1,000 records and 1 MiB with one request, and returns their results. See `Client.send_batch`."""
+        return await self._open_sender().send_batch(topic, records, codec, idempotency_key)
 
     async def cancel(self, topic: str, id: str | None = None, *, timer: str | UUID | None = None) -> bool:
         """Cancels a delayed record by its id, or a timer or a schedule by its name. See `Client.cancel`."""

@@ -3,10 +3,14 @@
 import asyncio
 import inspect
 from collections.abc import Callable
+from time import monotonic
 
 from ._django import close_old_async_connections
 from ._records import Message
 from ._tasks import Handler, Job, check_result
+
+# Handlers that never wait are called one after the other for this long. The program's other tasks then get their turn.
+TURN_SECONDS = 0.002
 
 
 class AsyncioTasks:
@@ -15,6 +19,8 @@ class AsyncioTasks:
         self._woken = asyncio.Event()
         self._crash: BaseException | None = None
         self._is_closed = False
+        self._turn_ends_at: float | None = None
+        """When the handlers have had their share of this round of the event loop. It is None until one starts."""
 
     def start(self, job: Job, *, for_handlers: bool = False) -> None:
         if self._is_closed:
@@ -26,6 +32,15 @@ class AsyncioTasks:
 
     def call(self, handler: Handler, message: Message) -> TaskCall:
         return TaskCall(handler, message)
+
+    def has_had_its_turn(self) -> bool:
+        if self._turn_ends_at is None:
+            self._turn_ends_at = monotonic() + TURN_SECONDS
+            asyncio.get_running_loop().call_soon(self._end_turn)
+        return monotonic() >= self._turn_ends_at
+
+    def _end_turn(self) -> None:
+        self._turn_ends_at = None
 
     async def run_blocking(self, function: Callable[[], None]) -> None:
         function()
@@ -66,7 +81,12 @@ class TaskCall:
         self.error: BaseException | None = None
 
     async def run(self) -> None:
-        self._task = asyncio.create_task(self._call())
+        loop = asyncio.get_running_loop()
+        # An eager task saves two rounds of the event loop. A program's own task factory may not know that option.
+        if loop.get_task_factory() is None:
+            self._task = asyncio.Task(self._call(), loop=loop, eager_start=True)
+        else:
+            self._task = loop.create_task(self._call())
         try:
             await self._task
         except asyncio.CancelledError as error:

@@ -5,19 +5,20 @@ import contextvars
 import os
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from datetime import timedelta
 from functools import partial
 from typing import Any, Self, Unpack
 from uuid import UUID
 
+from ._batches import BatchRecord
 from ._blocking import drive
 from ._config import Servers, seconds
 from ._errors import closed, log
 from ._login import FilePath, Login, LoginOptions, checked_options
 from ._nodes import Nodes
-from ._records import SendOptions, Sent
+from ._records import Codec, SendOptions, Sent
 from ._sender import Sender
 from ._signals import stop_at_signals
 from ._socket_transport import SocketTransport
@@ -37,7 +38,7 @@ class Client:
     """A client that threads and greenlets can share. It connects at the first call, and again after a fork.
 
     `servers` are the HTTP addresses of the nodes, and default to QUORATE_HTTP_NODES or QUORATE_SERVER. `credentials` is
-    the path of a file, and defaults to QUORATE_CREDENTIALS. `send` and `cancel` retry for up to `timeout` seconds.
+    the path of a file, and defaults to QUORATE_CREDENTIALS. Sends and `cancel` retry for up to `timeout` seconds.
 
     Instead of a credentials file, the client takes a `token`, which may be a function that returns one, a `token_file`,
     or a `cert_file` with its `key_file`. It renews them by itself. `ca_file` then names the cluster's authority.
@@ -65,6 +66,22 @@ class Client:
         If it raises a QuorateError whose `outcome` is "unknown", the record may have been stored.
         """
         return drive(self._own().sender.send(topic, value, options))
+
+    def send_batch(
+        self,
+        topic: str,
+        records: Iterable[BatchRecord],
+        *,
+        codec: Codec = "json",
+        idempotency_key: str | UUID | None = None,
+    ) -> list[Sent]:
+        """Stores up to 1,000 records and 1 MiB with one request, and returns their results in the same order.
+
+        Each record is a dictionary, as in `client.send_batch("orders", [{"key": "ada", "value": 1}, {"value": 2}])`.
+        A batch is not a transaction. Unless all records are stored, the call raises a QuorateError whose `results` has a
+        `Sent` or an error for each. To repeat the call safely, pass the same records and that error's `idempotency_key`.
+        """
+        return drive(self._own().sender.send_batch(topic, records, codec, idempotency_key))
 
     def cancel(self, topic: str, id: str | None = None, *, timer: str | UUID | None = None) -> bool:
         """Cancels a delayed record by its id, or a timer or a schedule by its name. Returns False if it is too late."""

@@ -2,9 +2,13 @@
 
 import logging
 import traceback
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import timedelta
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
+
+if TYPE_CHECKING:
+    from ._records import Sent
 
 Outcome = Literal["not-applied", "unknown", "none"]
 
@@ -40,7 +44,9 @@ class QuorateError(_Portable):
     """A call has failed. `code` names the cause. If `outcome` is "unknown", the call may have taken effect anyway."""
 
     idempotency_key: str | None = None
-    """Identifies a failed `send`. Pass it when you send the record again, so that it is stored only once."""
+    """Identifies a failed `send` or `send_batch`. Pass it when you repeat the call, so that each record is stored only once."""
+    results: Sequence[Sent | QuorateError] = ()
+    """The result of each record of a failed `send_batch`. It is empty if the client has refused the arguments."""
 
     def __init__(self, code: str, message: str, retriable: bool = False, outcome: Outcome = "not-applied") -> None:
         super().__init__(code, message)

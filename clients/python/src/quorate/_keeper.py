@@ -9,6 +9,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Collection
+from contextlib import suppress
 from pathlib import Path
 from time import monotonic
 
@@ -18,6 +19,7 @@ from ._nodes import Nodes
 
 PROGRAM = Path(__file__).absolute().with_name("_keeper_process.py")
 REMIND_SECONDS = 1.0
+PIPE_BYTES = 256 * 1024
 
 
 class Keeper:
@@ -97,7 +99,17 @@ class Keeper:
             reading, self._pipe = os.pipe()
             with open(reading, "rb", buffering=0) as stdin:
                 os.set_blocking(self._pipe, False)
+                _enlarge(self._pipe)
                 command = [sys.executable, "-S", "-P", str(PROGRAM), *self._arguments]
                 self._process = subprocess.Popen(command, stdin=stdin, stdout=subprocess.DEVNULL)
         except Exception as error:
             self.close(f"its process could not start: {error}")
+
+
+def _enlarge(pipe: int) -> None:
+    """Makes room for several lists of leases, because a list that is cut off reaches the keeper only after a stall."""
+    if sys.platform == "linux":
+        import fcntl
+
+        with suppress(OSError):
+            fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, PIPE_BYTES)

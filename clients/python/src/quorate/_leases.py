@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+from itertools import batched
 from time import monotonic
 
 from ._errors import QuorateError, log
@@ -12,7 +13,9 @@ from ._failures import is_terminal, reason_of, retry_delay
 from ._nodes import Nodes, segment
 from ._tasks import Tasks
 
-BATCH_MAX = 100
+# Every node serves this many messages with one request. A cluster at feature level 8 serves the larger number.
+SMALL_BATCH = 100
+LARGE_BATCH = 1000
 # A lease lasts 30 seconds, which leaves time to find out that a node is frozen and to ask another.
 EXTEND_SECONDS = 8.0
 # A lease ends early if its node dies, so a message that has waited this long starts only after an extension.
@@ -24,7 +27,7 @@ REQUESTS_MAX = 64
 Request = Callable[[], Awaitable[None]]
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class Lease:
     name: str
     message_id: str
@@ -59,10 +62,13 @@ class Leases:
         self._in_flight: Counter[int] = Counter()
         self.held: set[Lease] = set()
         """The leases whose acknowledgement or failure has not been answered yet."""
+        self.batch_max = SMALL_BATCH
+        """Becomes LARGE_BATCH once a reply has shown that all nodes take such batches, and take messages back."""
 
     def extend_due(self) -> None:
+        due = monotonic() - EXTEND_SECONDS
         for lease in self.held:
-            if not lease.has_ended and not lease.awaits_extension and monotonic() - lease.extended_at >= EXTEND_SECONDS:
+            if lease.extended_at <= due and not lease.has_ended and not lease.awaits_extension:
                 lease.awaits_extension = True
                 self._enqueue(lease, partial(self._extend_in_turn, lease))
 
@@ -105,7 +111,7 @@ class Leases:
         self._batch.append(lease)
         if len(self._batch) == 1:
             self._tasks.start(self._linger(self._batch))
-        elif len(self._batch) == BATCH_MAX:
+        elif len(self._batch) == self.batch_max:
             self.flush()
 
     def flush(self) -> None:
@@ -127,11 +133,26 @@ class Leases:
             rest = [lease for lease, result in zip(batch, reply["results"], strict=True) if "error" in result]
         for lease in rest:
             self._enqueue(lease, partial(self._acknowledge_one, lease))
-        self._release(*set(batch).difference(rest))
+        self._release(*(set(batch).difference(rest) if rest else batch))
 
     async def _acknowledge_one(self, lease: Lease) -> None:
         await self._request(lease, "ack", {})
         self._release(lease)
+
+    def give_back(self, leases: list[Lease]) -> None:
+        """Ends leases whose handlers have not started, so that other workers can have their messages at once."""
+        for lease in leases:
+            lease.has_ended = True
+        for batch in batched(leases, LARGE_BATCH):
+            self._tasks.start(self._give_back_all(batch))
+
+    async def _give_back_all(self, batch: tuple[Lease, ...]) -> None:
+        try:
+            # The result of a single lease does not matter. If it is an error, the lease has ended or will expire.
+            await self._nodes.call("POST /leases/give-back", {"leases": [lease.name for lease in batch]})
+        except QuorateError as error:
+            log.warning("could not give back prefetched messages, so each of them loses an attempt: %s", error)
+        self._release(*batch)
 
     def fail(self, lease: Lease, error: BaseException) -> None:
         if not lease.has_ended:

@@ -3,6 +3,7 @@
 import json
 import math
 import ssl
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from time import monotonic
 from typing import Any
@@ -13,7 +14,7 @@ from ._errors import QuorateError, closed, invalid, reword
 from ._login import NO_CREDENTIALS, Login, Proof
 from ._proxy import ignored_proxy, report_ignored_proxy
 from ._records import utf8
-from ._transport import NoResponseError, NotHttpError, Request, Transport, too_late
+from ._transport import NoResponseError, NotHttpError, Request, Response, Transport, too_late
 
 # A running node answers within 5 seconds, even if it has to wait for another node.
 ANSWER_SECONDS = 6.0
@@ -21,10 +22,28 @@ ANSWER_SECONDS = 6.0
 HELD_SECONDS = 3.5
 # The shortest time from one request that a quota has refused to the next.
 SLOWED_SECONDS = 1.0
+# The media type of messages whose values follow the JSON as bytes. Older clusters answer with JSON instead.
+RAW_VALUES = "application/vnd.quorate.messages"
 
 
 class SlowedError(QuorateError):
     """A healthy node has refused the request for now, because the user is over a quota."""
+
+
+OnFailure = Callable[[QuorateError, Any], None]
+"""Takes the error of an attempt, and the `results` of its reply or None."""
+
+
+def _ignore(error: QuorateError, results: object) -> None:
+    pass
+
+
+@dataclass
+class Call:
+    route: str
+    body: object
+    deadline: float
+    on_failure: OnFailure
 
 
 @dataclass
@@ -53,19 +72,27 @@ class Nodes:
         await self.transport.close()
 
     async def call(
-        self, route: str, body: object, deadline: float | None = None, *, repeatable: bool = True, final_code: str = ""
+        self,
+        route: str,
+        body: object,
+        deadline: float | None = None,
+        *,
+        repeatable: bool = True,
+        final_code: str = "",
+        on_failure: OnFailure = _ignore,
     ) -> Any:
         """Retries a request such as "GET /topics" until the deadline. Without one, it tries as often as there are nodes.
 
         A request that is not `repeatable` is retried only while it has certainly had no effect. If `body` is a
-        function, it returns the body of each attempt. An error with `final_code` is not retried.
+        function, it returns the body of each attempt. An error with `final_code` is not retried. `on_failure` is
+        called after each request that was sent and has failed.
         """
         problems: dict[str, str] = {}
         is_unknown, tries = False, 0
         while True:
             node, started = min(self._nodes, key=lambda each: each.avoid_until), monotonic()
             try:
-                return await self._logged_in_attempt(node, route, body, deadline or math.inf)
+                return await self._logged_in_attempt(node, Call(route, body, deadline or math.inf, on_failure))
             except SlowedError as error:
                 # The client stays with this node, and starts no request whose outcome the deadline would leave unknown.
                 await self.transport.sleep(max(started + SLOWED_SECONDS - monotonic(), 0))
@@ -91,22 +118,22 @@ class Nodes:
                     raise
             await self.transport.sleep(pause)
 
-    async def _logged_in_attempt(self, node: Node, route: str, body: object, deadline: float) -> Any:
+    async def _logged_in_attempt(self, node: Node, call: Call) -> Any:
         """Repeats the request once if its login is refused and a fresher one can be had."""
-        proof = await self.login.proof(self.transport, deadline)
+        proof = await self.login.proof(self.transport, call.deadline)
         try:
-            return await self._attempt(node, route, body, proof, deadline)
+            return await self._attempt(node, call, proof)
         except QuorateError as error:
             if error.code != "QUORATE_AUTHENTICATION":
                 raise
             self.login.refused(proof)
-            if (fresh := await self.login.proof(self.transport, deadline)) == proof:
+            if (fresh := await self.login.proof(self.transport, call.deadline)) == proof:
                 raise
-        return await self._attempt(node, route, body, fresh, deadline)
+        return await self._attempt(node, call, fresh)
 
-    async def _attempt(self, node: Node, route: str, body: object, proof: Proof, deadline: float) -> Any:
-        method, path = route.split()
-        body = body() if callable(body) else body
+    async def _attempt(self, node: Node, call: Call, proof: Proof) -> Any:
+        (method, path), deadline = call.route.split(), call.deadline
+        body = call.body() if callable(call.body) else call.body
         if not node.is_verified:
             report_ignored_proxy(self.urls)
             # This request changes nothing, so a wrong address or a node that is still frozen causes no unknown outcome.
@@ -114,17 +141,28 @@ class Nodes:
             if not isinstance(session, dict) or "locked" not in session:
                 raise _failed(node, f"is not a quorate node; {USE_HTTP}", False)
             node.is_verified = self.was_reached = True
-        reply = await self._request(node, method, f"/api/v1{path}", proof, body, deadline)
+        reply = await self._request(node, method, f"/api/v1{path}", proof, body, deadline, call.on_failure)
         self._was_admitted = True
         return reply
 
-    async def _request(self, node: Node, method: str, path: str, proof: Proof, body: object, deadline: float) -> Any:
+    async def _request(
+        self,
+        node: Node,
+        method: str,
+        path: str,
+        proof: Proof,
+        body: object,
+        deadline: float,
+        on_failure: OnFailure = _ignore,
+    ) -> Any:
         if self.is_closed:
             raise closed()
         if (seconds := min(ANSWER_SECONDS, deadline - monotonic())) <= 0:
             raise too_late()
         is_change = method != "GET"
         headers = proof.headers | ({"Content-Type": "application/json"} if is_change else {})
+        if path.endswith("/receive") and is_change:
+            headers["Accept"] = f"{RAW_VALUES}, application/json"
         data = json.dumps(body).encode() if is_change else None
         request = Request(method, node.url, path, headers, data, proof.tls, seconds)
         try:
@@ -132,18 +170,20 @@ class Nodes:
         except NoResponseError as error:
             # The cause is dropped, because some errors of aiohttp contain the request's credentials.
             problem = _explain(error.cause, seconds, self.login)
-            raise _failed(node, problem, is_change and error.was_sent) from None
+            on_failure(failure := _failed(node, problem, is_change and error.was_sent), None)
+            raise failure from None
         try:
             if response.status == 200:
-                return response.data if response.media_type == "application/octet-stream" else json.loads(response.data)
-            fields = json.loads(response.data)["error"]
+                return _decoded(response)
+            reply = json.loads(response.data)
+            fields = reply["error"]
             retriable = fields["retriable"] or response.status in (500, 503, 504)
             kind = SlowedError if (response.status, fields["code"]) == (429, "QUORATE_OVERLOADED") else QuorateError
             refusal = kind(fields["code"], fields["message"], retriable, fields["outcome"])
         except ValueError, LookupError, TypeError:
-            raise _failed(
-                node, f"answered with status {response.status}, but not as a quorate node", is_change
-            ) from None
+            problem = f"answered with status {response.status}, but not as a quorate node"
+            on_failure(failure := _failed(node, problem, is_change), None)
+            raise failure from None
         self.was_reached = True
         # A node uses this prefix when it cannot reach another node, although this client has reached the cluster.
         reword(refusal, refusal.message.removeprefix("no connection to the cluster could be made: "))
@@ -151,6 +191,7 @@ class Nodes:
             # A login that has worked is only late with its next token, so a send or a worker waits for that.
             refusal.retriable = self._was_admitted and self.login.is_renewed and "token has expired" in refusal.message
             reword(refusal, self.login.explain_refusal(refusal.message, proof))
+        on_failure(refusal, reply.get("results"))
         raise refusal
 
 
@@ -159,6 +200,22 @@ def segment(kind: str, name: str) -> str:
     if not isinstance(name, str) or name in ("", ".", ".."):
         raise invalid(f"{name!r} is not the name of a {kind}")
     return quote(utf8(f"the name of the {kind}", name), safe="")
+
+
+def _decoded(response: Response) -> Any:
+    """Returns the body of a successful response. Raises ValueError if it is malformed."""
+    data = response.data
+    if response.media_type != RAW_VALUES:
+        return data if response.media_type == "application/octet-stream" else json.loads(data)
+    end = data.index(b"\n") + 1
+    reply = json.loads(data[:end])
+    for message in reply["messages"]:
+        if "valueBytes" in message:
+            start, end = end, end + message["valueBytes"]
+            message["value"] = data[start:end]
+    if end != len(data):
+        raise ValueError("the sizes of the values do not add up")
+    return reply
 
 
 def _failed(node: Node, problem: str, is_unknown: bool) -> QuorateError:

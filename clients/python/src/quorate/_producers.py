@@ -15,6 +15,7 @@ from ._nodes import Nodes
 
 SEQUENCE_MAX = 32_767
 TOPICS_MAX = 1000
+KEY_PREFIX = "quorate-send/"
 # After a cluster has said that it has no producers, sends use idempotency keys for this long before they ask again.
 UNSUPPORTED_SECONDS = 60.0
 # The same pause while the metadata log has no leader. A new producer can need that log, but a send does not.
@@ -27,17 +28,23 @@ class Producer:
     sequence: int = -1
     """The last sequence number that was used."""
 
+    def advance(self) -> None:
+        """A partition answers a sequence number as it did the first time, so a refused one is not used again."""
+        if self.sequence == SEQUENCE_MAX:
+            raise QuorateError("QUORATE_PRODUCER_FENCED", "the producer has used all its sequence numbers")
+        self.sequence += 1
+
     def fields(self) -> dict[str, Any]:
         return {"producer": self.name, "sequence": self.sequence}
 
     def as_key(self, topic: str, record: dict[str, Any]) -> str:
         """Returns the text that repeats the last send when the caller passes it as `idempotency_key`."""
-        return f"quorate-send/{self.name}/{self.sequence}/{_checksum(topic, record)}"
+        return f"{KEY_PREFIX}{self.name}/{self.sequence}/{_checksum(topic, record)}"
 
     @classmethod
     def of_key(cls, topic: str, record: dict[str, Any]) -> Self | None:
         """Reverses `as_key`. Returns None if the record's idempotency key is an ordinary one."""
-        parts = re.fullmatch(r"quorate-send/([^/]+)/(\d+)/(\d+)", str(record.get("idempotencyKey")))
+        parts = re.fullmatch(rf"{KEY_PREFIX}([^/]+)/(\d+)/(\d+)", str(record.get("idempotencyKey")))
         if parts and int(parts[3]) != _checksum(topic, record):
             problem = "the idempotency key belongs to a send with another topic, key or value"
             raise QuorateError("QUORATE_IDEMPOTENCY_MISMATCH", problem)

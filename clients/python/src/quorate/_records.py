@@ -14,6 +14,7 @@ from ._errors import TerminalError, invalid
 
 Codec = Literal["json", "text", "bytes"]
 UNIT_SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
+VALUE_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 
 
 class SendOptions(TypedDict, total=False):
@@ -116,20 +117,34 @@ def seconds_until(delay: str | int) -> float:
         return 0
 
 
-def record_of(value: object, options: SendOptions) -> dict[str, Any]:
-    check_options(options, SendOptions)
-    key = options.get("key")
-    has_value = value is not None or not options.get("tombstone")
-    return {
-        "valueBase64": _base64("value", _encode(value, options.get("codec", "json"))) if has_value else None,
-        "keyBase64": None if key is None else _base64("key", key),
-        "headersBase64": _headers(options.get("headers") or {}),
-        "idempotencyKey": text("idempotency_key", options.get("idempotency_key")),
-        "timeZone": _zone_name(options.get("time_zone")),
-        "tombstone": options.get("tombstone"),
-        **{name: text(name, options.get(name)) for name in ("timer", "cron")},
-        **{name: duration(name, options.get(name)) for name in ("delay", "ttl", "every")},
-    }
+def record_of(value: object, options: Mapping[str, Any], codec: Codec) -> dict[str, Any]:
+    """Returns the fields of a record that are set. The names of `options` must have been checked."""
+    record: dict[str, Any] = {}
+    if value is not None or not options.get("tombstone"):
+        record["valueBase64"] = _base64("value", _encode(value, codec))
+    for name, given in options.items():
+        if given is None:
+            continue
+        match name:
+            case "key":
+                record["keyBase64"] = _base64(name, given)
+            case "headers" if given:
+                record["headersBase64"] = _headers(given)
+            case "idempotency_key":
+                record["idempotencyKey"] = text(name, given)
+            case "time_zone":
+                record["timeZone"] = _zone_name(given)
+            case "tombstone":
+                record[name] = given
+            case "timer" | "cron":
+                record[name] = text(name, given)
+            case "delay" | "ttl" | "every":
+                record[name] = duration(name, given)
+    return record
+
+
+def sent_of(reply: Mapping[str, Any], duplicate: bool) -> Sent:
+    return Sent(reply["id"], reply["partition"], reply.get("offset"), reply.get("deliverAtMs"), duplicate)
 
 
 def _headers(given: Mapping[str, object]) -> dict[str, str]:
@@ -152,32 +167,44 @@ def _encode(value: object, codec: Codec) -> object:
     if codec != "json":
         return value
     try:
-        encoded = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        encoded = VALUE_ENCODER.encode(value)
     except (TypeError, ValueError, RecursionError) as error:
         raise invalid(f"the codec 'json' cannot encode the value: {error}") from error
     return encoded.encode(errors="backslashreplace")
 
 
 def _base64(name: str, given: object) -> str:
-    given = str(given) if isinstance(given, UUID) else given
-    if not isinstance(given, str | bytes | bytearray | memoryview):
-        raise invalid(f"{name} must be str or bytes, not {type(given).__name__}")
-    return b64encode(utf8(name, given) if isinstance(given, str) else bytes(given)).decode()
+    if not isinstance(given, bytes):
+        if isinstance(given, str):
+            given = utf8(name, given)
+        elif isinstance(given, bytearray | memoryview):
+            given = bytes(given)
+        elif isinstance(given, UUID):
+            given = str(given).encode()
+        else:
+            raise invalid(f"{name} must be str or bytes, not {type(given).__name__}")
+    return b64encode(given).decode()
 
 
 def message_of(fields: Mapping[str, Any], large_value: bytes | None, codec: Codec) -> Message:
     """Raises TerminalError if the value cannot be decoded, because no retry would change that."""
-    data = b64decode(fields["valueBase64"]) if "valueBase64" in fields else large_value
-    data = fields["value"].encode() if "value" in fields else data
+    # In a reply that is all JSON, a value that is UTF-8 arrives as text.
+    data: str | bytes | None = fields.get("value")
+    if data is None:
+        data = b64decode(fields["valueBase64"]) if "valueBase64" in fields else large_value
     value: object = data
     try:
-        if data is not None and codec != "bytes":
-            value = json.loads(data.decode()) if codec == "json" else data.decode()
+        if codec == "bytes":
+            value = data.encode() if isinstance(data, str) else data
+        elif data is not None:
+            decoded = data if isinstance(data, str) else data.decode()
+            value = json.loads(decoded) if codec == "json" else decoded
     except (ValueError, RecursionError) as error:
         raise TerminalError(f"QUORATE_DECODE_FAILED: the codec {codec!r} cannot decode the value: {error}") from None
     key = b64decode(fields["keyBase64"]) if "keyBase64" in fields else fields.get("key")
-    headers: dict[str, str | bytes] = {
-        name: Inherited(each) if _describes_record(name) else each for name, each in fields["headers"].items()
-    }
-    headers |= {name: b64decode(each) for name, each in fields.get("headersBase64", {}).items()}
+    headers: dict[str, str | bytes] = {}
+    for name, each in fields["headers"].items():
+        headers[name] = Inherited(each) if _describes_record(name) else each
+    if "headersBase64" in fields:
+        headers |= {name: b64decode(each) for name, each in fields["headersBase64"].items()}
     return Message(fields["id"], key, value, headers, fields["timestampMs"], fields["attempt"], data is None)

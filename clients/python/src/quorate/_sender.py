@@ -2,13 +2,16 @@
 
 import math
 import uuid
+from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
 from time import monotonic
 from typing import Any
 
+from ._batches import Batch, BatchRecord
 from ._errors import QuorateError, log
 from ._nodes import ANSWER_SECONDS, Nodes, SlowedError, segment
-from ._producers import SEQUENCE_MAX, Producer, Producers
-from ._records import SendOptions, Sent, record_of, seconds_until, text
+from ._producers import Producer, Producers
+from ._records import Codec, SendOptions, Sent, check_options, record_of, seconds_until, sent_of, text
 
 # A partition remembers a producer for at least an hour, so a send is repeated for less than that.
 REPEAT_SECONDS = 3000
@@ -18,6 +21,9 @@ REPEATED_TIMER = (
     "the timer %r of %s is set again after an unknown outcome (%s). The cluster cannot recognize the repetition, so the "
     "first request may still take effect later, and bring back the timer after it was cancelled, replaced or delivered"
 )
+
+Store = Callable[[float], Awaitable[Any]]
+"""Stores a record or a batch. It takes the time from which the client's timeout counts."""
 
 
 class Sender:
@@ -30,36 +36,49 @@ class Sender:
 
     async def send(self, topic: str, value: object, options: SendOptions) -> Sent:
         name, started = segment("topic", topic), monotonic()
-        record = {field: each for field, each in record_of(value, options).items() if each is not None}
+        check_options(options, SendOptions)
+        record = record_of(value, options, options.get("codec", "json"))
         key, is_timer = record.get("idempotencyKey"), "timer" in record
         try:
-            reply = await self._store_in_turn(name, record, started)
+            reply = await self._store_in_turn(partial(self._store, name, record), started)
         except QuorateError as error:
             if not is_timer:
                 error.idempotency_key = error.idempotency_key or record.get("idempotencyKey", uuid.uuid4().hex)
             raise
         # The client's own repetition is no duplicate to the caller.
         duplicate = reply["duplicate"] and (key is not None or (is_timer and "delay" not in record))
-        return Sent(reply["id"], reply["partition"], reply.get("offset"), reply.get("deliverAtMs"), duplicate)
+        return sent_of(reply, duplicate)
 
-    async def _store_in_turn(self, topic: str, record: dict[str, Any], started: float) -> Any:
+    async def send_batch(
+        self, topic: str, records: Iterable[BatchRecord], codec: Codec, key: str | uuid.UUID | None
+    ) -> list[Sent]:
+        name = segment("topic", topic)
+        batch = Batch(name, records, codec, key)
+        try:
+            if batch.results:
+                await self._store_in_turn(partial(self._store_batch, name, batch), monotonic())
+        except QuorateError as error:
+            return batch.final_results(error)
+        return batch.final_results(None)
+
+    async def _store_in_turn(self, store: Store, started: float) -> Any:
         """The wait for a turn does not count while earlier sends are served, because a quota can make it very long."""
         while True:
             has_turn = False
             try:
                 async with self._nodes.transport.turn(started + self._timeout):
                     has_turn = True
-                    return await self._store_while_slowed(topic, record, max(started, self._served_at))
+                    return await self._store_while_slowed(store, max(started, self._served_at))
             except QuorateError:
                 if has_turn or self._served_at <= started:
                     raise
                 started = self._served_at
 
-    async def _store_while_slowed(self, topic: str, record: dict[str, Any], started: float) -> Any:
+    async def _store_while_slowed(self, store: Store, started: float) -> Any:
         until = started + SLOWED_SECONDS_MAX
         while True:
             try:
-                reply = await self._store(topic, record, started)
+                reply = await store(started)
             except SlowedError as error:
                 self._served_at = monotonic()
                 if error.outcome == "unknown" or monotonic() >= until:
@@ -92,10 +111,7 @@ class Sender:
 
     async def _store_numbered(self, topic: str, record: dict[str, Any], producer: Producer, deadline: float) -> Any:
         def next_attempt() -> dict[str, Any]:
-            # A partition answers a sequence number as it did the first time, so a refused one is not used again.
-            if producer.sequence == SEQUENCE_MAX:
-                raise QuorateError("QUORATE_PRODUCER_FENCED", "the producer has used all its sequence numbers")
-            producer.sequence += 1
+            producer.advance()
             return record | producer.fields()
 
         try:
@@ -138,12 +154,56 @@ class Sender:
             if "timer" in record:
                 log.warning(REPEATED_TIMER, record["timer"], topic, first.message)
                 return await self._nodes.call(route, record, deadline)
-            # A repetition is safe only while the topic remembers the idempotency key.
-            topics = (await self._nodes.call(f"GET /topics?pattern={topic}", None, deadline))["topics"]
-            window_ms = topics[0].get("idempotencyWindowMs", 3_600_000) if topics else 0
-            deadline = min(deadline, started + window_ms / 1000 - ANSWER_SECONDS)
-            if monotonic() < deadline:
+            if monotonic() < (deadline := await self._end_of_repetitions(topic, started)):
                 return await self._nodes.call(route, record, deadline)
+        except QuorateError as error:
+            error.outcome = "unknown"
+            raise error from first
+        raise first
+
+    async def _end_of_repetitions(self, topic: str, started: float) -> float:
+        """Returns until when a send with idempotency keys may be repeated, which is only while the topic remembers them."""
+        deadline = started + self._timeout
+        topics = (await self._nodes.call(f"GET /topics?pattern={topic}", None, deadline))["topics"]
+        window_ms: int = topics[0].get("idempotencyWindowMs", 3_600_000) if topics else 0
+        return min(deadline, started + window_ms / 1000 - ANSWER_SECONDS)
+
+    async def _store_batch(self, topic: str, batch: Batch, started: float) -> None:
+        deadline = started + self._timeout
+
+        async def post(body: Callable[[], object], until: float, *, repeatable: bool = True) -> None:
+            route = f"POST /topics/{topic}/records/batch"
+            reply = await self._nodes.call(route, body, until, repeatable=repeatable, on_failure=batch.note_failure)
+            batch.note_results(reply["results"])
+
+        while not batch.needs_keys:
+            if not (producer := batch.producer or await self._producers.take(topic, deadline)):
+                batch.needs_keys = True
+                break
+            batch.producer = producer
+            try:
+                await post(batch.numbered_body, min(deadline, monotonic() + REPEAT_SECONDS))
+            except QuorateError as error:
+                if batch.may_be_stored:
+                    raise  # The producer is not used again, so that the caller can still repeat this batch.
+                batch.producer = None
+                if error.code != "QUORATE_PRODUCER_FENCED":
+                    self._producers.give_back(topic, producer)
+                    raise
+                self._producers.forget(topic)
+            else:
+                if not batch.is_repeated:  # The caller may repeat it once more.
+                    self._producers.give_back(topic, producer)
+                return
+        try:
+            return await post(batch.keyed_body, deadline, repeatable=False)
+        except QuorateError as error:
+            if error.outcome != "unknown" or monotonic() >= deadline:
+                raise
+            first = error
+        try:
+            if monotonic() < (deadline := await self._end_of_repetitions(topic, started)):
+                return await post(batch.keyed_body, deadline)
         except QuorateError as error:
             error.outcome = "unknown"
             raise error from first

@@ -32,6 +32,9 @@ class Tasks(Protocol):
 
     def call(self, handler: Handler, message: Message) -> HandlerCall: ...
 
+    def has_had_its_turn(self) -> bool:
+        """Returns True if a job must let others run before it calls the next handler. It does that by sleeping."""
+
     async def run_blocking(self, function: Callable[[], None]) -> None:
         """Calls a function in the job's own thread. Jobs that have other threads run in the meantime."""
 

@@ -48,6 +48,9 @@ class ThreadTasks:
     def call(self, handler: Handler, message: Message) -> ThreadCall:
         return ThreadCall(self._context.copy(), handler, message)
 
+    def has_had_its_turn(self) -> bool:
+        return False  # The lock is released during each handler.
+
     async def run_blocking(self, function: Callable[[], None]) -> None:
         await blocking(function)
 

@@ -18,7 +18,7 @@ from typing import Any, TypedDict
 from ._config import seconds
 from ._errors import QuorateError, TerminalError, invalid, log
 from ._keeper import Keeper
-from ._leases import BATCH_MAX, Lease, Leases, log_failure
+from ._leases import LARGE_BATCH, SMALL_BATCH, Lease, Leases, log_failure
 from ._nodes import Nodes, SlowedError, segment
 from ._records import Codec, check_options, message_of, text
 from ._tasks import Handler, HandlerCall, Tasks
@@ -27,7 +27,14 @@ from ._tasks import Handler, HandlerCall, Tasks
 POLL_MS = 1000
 # A worker prefetches only what it expects to handle within this time, so a slow worker leaves the rest to others.
 PREFETCH_SECONDS = 0.1
-UNCONFIRMED_MAX = 500
+# The worker's rate is an average over about this many messages.
+INTERVALS_AVERAGED = 200
+# Besides its running messages, a worker holds at most this many that are prefetched or whose acknowledgement is in flight.
+HELD_MAX = 1000
+# A message of a large prefetch is given back if it has waited this long for a handler.
+GIVE_BACK_SECONDS = 1.0
+# After a node has refused a large batch, the worker asks for small ones for this long.
+SMALL_BATCHES_SECONDS = 60.0
 TICK_SECONDS = 0.1
 # A worker reports that it could not run for this long.
 STALL_SECONDS = 10.0
@@ -39,6 +46,7 @@ NO_METADATA_SECONDS = 60.0
 CLEANUP_SECONDS = 10.0
 # These errors say nothing about the metadata log.
 REJOIN_OBSTACLES = ("QUORATE_CONNECTION_FAILED", "QUORATE_AUTHENTICATION")
+INVALID = ("QUORATE_INVALID_ARGUMENT", "QUORATE_INVALID_REQUEST")
 KEEP_SETTINGS = {"keepSettings": True}
 
 current_worker: ContextVar[Worker | None] = ContextVar("quorate.worker", default=None)
@@ -54,12 +62,13 @@ class ConsumeOptions(TypedDict, total=False):
     stop: threading.Event | asyncio.Event | None
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class Delivery:
     lease: Lease
     fields: Mapping[str, Any]
     key: object
     """Deliveries with the same value are handled one at a time."""
+    accepted_at: float
 
 
 class Worker:
@@ -96,6 +105,11 @@ class Worker:
         """The part of `_timed_out` that runs in threads or has ignored a cancellation."""
         self._unhandled = 0
         self._mean_seconds: float | None = None
+        """The moving average of a handler's duration."""
+        self._mean_interval = PREFETCH_SECONDS / SMALL_BATCH
+        """The moving average of the time from one handler's end to the next, without the time with no messages."""
+        self._interval_start = 0.0
+        self._small_batches_until = -math.inf
         self._awaited: Callable[[], bool] | None = None
         self.is_stopping = False
         """Any thread may set this."""
@@ -131,12 +145,19 @@ class Worker:
     def _should_stop(self) -> bool:
         return self.is_stopping or (self._stop is not None and self._stop.is_set())
 
-    def _room(self) -> int:
+    def _room(self, batch_max: int) -> int:
+        """Returns how many more messages the worker may hold, if it prefetches at most `batch_max`."""
         if len(self._hung) >= self._concurrency:
             return 0
-        prefetch = int(self._concurrency * PREFETCH_SECONDS / self._mean_seconds) if self._mean_seconds else 0
-        room = self._concurrency + min(prefetch, BATCH_MAX) - self._unhandled
-        return min(room, BATCH_MAX, self._concurrency + UNCONFIRMED_MAX - len(self._leases.held))
+        expected = int(self._concurrency * PREFETCH_SECONDS / self._mean_seconds) if self._mean_seconds else 0
+        # Handlers that share one core do less than their durations suggest, so a large prefetch needs a measured rate.
+        measured = max(SMALL_BATCH, int(PREFETCH_SECONDS / self._mean_interval))
+        room = self._concurrency + min(expected, measured, batch_max) - self._unhandled
+        return min(room, batch_max, self._concurrency + HELD_MAX - len(self._leases.held))
+
+    def _wants_more(self) -> bool:
+        """While many messages wait for a handler, a request would return only a small batch."""
+        return self._room(self._leases.batch_max) > max(0, self._unhandled - self._concurrency) * 4
 
     async def _until(self, condition: Callable[[], bool]) -> None:
         while not condition():
@@ -154,11 +175,19 @@ class Worker:
             if (now := monotonic()) - before >= STALL_SECONDS:
                 self._keeper.report_stall(now - before)
             before = now
+            self._give_back_waiting(now)
             self._leases.extend_due()
             self._keeper.remind(self._leases.held)
             self._enforce_timeouts(now)
             self._progress()
             await self._nodes.transport.sleep(TICK_SECONDS)
+
+    def _give_back_waiting(self, now: float) -> None:
+        """Keeps a worker whose handlers have become slow from hoarding the large batches that it has prefetched."""
+        if len(self._ready) > SMALL_BATCH and self._leases.batch_max > SMALL_BATCH:
+            # They stay in the queue until a runner skips them, so the worker does not receive them again meanwhile.
+            late = (each.lease for each in self._ready if now - each.accepted_at >= GIVE_BACK_SECONDS)
+            self._leases.give_back([lease for lease in late if not lease.has_ended])
 
     def _enforce_timeouts(self, now: float) -> None:
         for lease, (deadline, call) in list(self._running.items()):
@@ -198,17 +227,20 @@ class Worker:
         if self._order is None:
             self._order = (await self._nodes.call(f"PUT {self._path}", self._settings))["topics"][0]["orderBy"]
             self._rejoin_at = math.inf
-        # While many messages wait for a handler, a request would return only a small batch.
-        await self._until(lambda: self._room() > max(0, self._unhandled - self._concurrency) * 4)
+        await self._until(self._wants_more)
         if self._settings != KEEP_SETTINGS and monotonic() >= self._rejoin_at and not self._should_stop():
             await self._rejoin()
-        if self._should_stop() or self._room() <= 0:
+        room = self._room(LARGE_BATCH if monotonic() >= self._small_batches_until else SMALL_BATCH)
+        if self._should_stop() or room <= 0:
             return
-        wanted, poll_end = (
-            {"max": self._room(), "waitMs": POLL_MS, "member": self._member},
-            monotonic() + POLL_MS / 1000,
-        )
-        reply = await self._nodes.call(f"POST {self._path}/receive", wanted)
+        wanted, poll_end = {"max": room, "waitMs": POLL_MS, "member": self._member}, monotonic() + POLL_MS / 1000
+        try:
+            reply = await self._nodes.call(f"POST {self._path}/receive", wanted)
+        except QuorateError as error:
+            if room <= SMALL_BATCH or error.code not in INVALID:
+                raise
+            self._small_batches_until = monotonic() + SMALL_BATCHES_SECONDS  # The node has an older version.
+            return
         # If the process was stalled, the reply has waited since the end of the poll at least.
         at = min(monotonic(), poll_end)
         self._rejoin_at = max(at + PAUSE_SECONDS, self._no_metadata_until)
@@ -217,12 +249,17 @@ class Worker:
             for fields in reply["messages"]
         ]
         self._leases.held.update(leases)
+        if len(leases) > SMALL_BATCH:
+            self._leases.batch_max = LARGE_BATCH
         if leases:
             self._keeper.tell(self._leases.held)
         if reply.get("isolated"):  # If this message crashes the process, no other message may lose an attempt.
             await self._until(lambda: len(self._leases.held) <= len(leases))
+        now = monotonic()
+        if not self._unhandled:
+            self._interval_start = now
         for lease, fields in zip(leases, reply["messages"], strict=True):
-            self._accept(lease, fields)
+            self._accept(lease, fields, now)
         if reply.get("isolated"):
             await self._until(lambda: not self._leases.held)
 
@@ -236,21 +273,27 @@ class Worker:
                 raise
             self._no_metadata_until = monotonic() + NO_METADATA_SECONDS
 
-    def _accept(self, lease: Lease, fields: Mapping[str, Any]) -> None:
+    def _accept(self, lease: Lease, fields: Mapping[str, Any], now: float) -> None:
         # The cluster leases one message of a key at a time, but the handler of a lost lease may still be running.
-        by_key = fields.get("key", fields.get("keyBase64", fields["id"]))
-        key = {"key": by_key, "partition": fields["partition"]}.get(self._order or "", fields["id"])
+        key: object = lease.message_id
+        if self._order == "key":
+            key = fields["key"] if "key" in fields else fields.get("keyBase64", key)
+        elif self._order == "partition":
+            key = lease.partition
         self._unhandled += 1
         if key in self._waiting:
-            return self._waiting[key].append(Delivery(lease, fields, key))
+            return self._waiting[key].append(Delivery(lease, fields, key, now))
         self._waiting[key] = []
-        self._ready.append(Delivery(lease, fields, key))
+        self._ready.append(Delivery(lease, fields, key, now))
         if self._runners < self._concurrency:
             self._runners += 1
             self._tasks.start(self._run_ready(), for_handlers=True)
 
     async def _run_ready(self) -> None:
         while self._ready and self.is_running:
+            if self._tasks.has_had_its_turn():
+                await self._nodes.transport.sleep(0)
+                continue
             delivery = self._ready.popleft()
             await self._handle(delivery.lease, delivery.fields)
             if later := self._waiting[delivery.key]:
@@ -260,7 +303,9 @@ class Worker:
             self._unhandled -= 1
             if not self._unhandled:
                 self._leases.flush()
-            self._progress()
+            # Checking costs as much as a short handler, and matters little while many messages are ready.
+            if len(self._ready) < self._concurrency or not len(self._ready) % 16:
+                self._progress()
         self._runners -= 1
 
     async def _handle(self, lease: Lease, fields: Mapping[str, Any]) -> None:
@@ -281,9 +326,12 @@ class Worker:
         await call.run()
         has_timed_out = lease in self._timed_out
         del self._running[lease]
-        self._timed_out.discard(lease)
-        self._hung.discard(lease)
-        taken = max(monotonic() - started, 1e-6)
+        if has_timed_out:
+            self._timed_out.discard(lease)
+            self._hung.discard(lease)
+        ended = monotonic()
+        self._mean_interval += (max(ended - self._interval_start, 1e-6) - self._mean_interval) / INTERVALS_AVERAGED
+        self._interval_start, taken = ended, max(ended - started, 1e-6)
         self._mean_seconds = 0.9 * (self._mean_seconds or taken) + 0.1 * taken
         if call.error is not None:
             if not (has_timed_out and isinstance(call.error, asyncio.CancelledError)):
