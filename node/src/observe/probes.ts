@@ -70,6 +70,9 @@ export const nodeProbes = {
     'storage.disk-full': 'records are refused because the disk is full',
     'storage.writable-again': 'a full disk has room again',
     'storage.copied-forward': 'entries that cannot move are written again into the newest WAL file',
+    'storage.appended': 'new entries are written to their segment, and the WAL only refers to them',
+    'storage.appended-copied':
+      'an appender closes with unsettled entries, and copies them into the WAL',
     'storage.index-thinned': 'the sparse index of a segment drops rows to stay within its budget',
     'storage.append-dropped': 'a follower drops an append because its storage has fallen behind',
     'storage.hole-filled': 'lost entries are on disk again, or could be read after all',
@@ -108,6 +111,8 @@ export const nodeProbes = {
     'storage.wal-batch-small': 'a WAL batch holds one request',
     'storage.wal-flush-later': 'the WAL gathers for one more turn',
     'storage.wal-file-early': 'a half-full WAL file is treated as full',
+    'storage.append-small': 'entries are appended to their segment although the write is small',
+    'storage.appender-hurried': 'an appender has its segment listed, or closes, before that is due',
     'storage.move-early': 'entries move to a segment although their WAL file is not full',
     'storage.move-piece-small': 'entries move to their segment in writes of only a few blocks',
     'storage.cache-copied': 'entries are evicted from the cache into the ring buffer at once',

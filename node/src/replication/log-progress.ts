@@ -84,6 +84,8 @@ export class LogProgress {
    * replicas change it at the same index.
    */
   rule: SegmentRule
+  /** The payload bytes after which the open segment will be full. It is not part of the state, and is unknown at first. */
+  segmentRoomBytes: number = Number.POSITIVE_INFINITY
   #rolls: RollPoint[]
 
   constructor(rule: SegmentRule, state: LogProgressState = emptyProgress) {
@@ -169,14 +171,16 @@ export class LogProgress {
     this.lastAppendTimeMs = appendTimeMs
     this.logBytes += entry.payload.byteLength
     if (this.openSinceMs === 0) this.openSinceMs = appendTimeMs
-    const full =
-      this.logBytes - this.lastRoll.logBytes >= Math.max(this.rule.segmentBytes, bytesMin)
+    const segmentBytes = Math.max(this.rule.segmentBytes, bytesMin)
+    this.segmentRoomBytes = segmentBytes - (this.logBytes - this.lastRoll.logBytes)
+    const full = this.segmentRoomBytes <= 0
     const old = appendTimeMs - this.openSinceMs >= this.rule.segmentMs
     const asked = askedToRoll && nextOffset > this.lastRoll.offset
     if (!full && !old && !asked) return false
     const { lastRecordsTimeMs: recordsTimeMs, logBytes } = this
     this.lastRoll = { index, offset: nextOffset, chain, recordsTimeMs, logBytes }
     this.openSinceMs = 0
+    this.segmentRoomBytes = segmentBytes
     this.#rolls.push(this.lastRoll)
     // From feature level 8 on, the leader has the list thinned long before it is full. Forgetting the oldest segment end
     // loses no record, but retention finds nothing to delete if all remaining ones are too young.

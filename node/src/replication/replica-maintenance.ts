@@ -56,6 +56,8 @@ export type MaintainedMachine = RetentionInput['machine'] & {
   readonly applied: LogPoint
   /** The size of the state after the last entry. A machine needs it only if a small entry can remove many rows. */
   readonly stateBytes?: number
+  /** The payload bytes after which the open segment will be full. Only a machine with large entries needs it. */
+  readonly segmentRoomBytes?: number
 }
 
 export interface LeaderWork {
@@ -156,8 +158,10 @@ export class ReplicaMaintenance {
 
   /** Called after each batch of entries is applied. Takes a checkpoint if one is due. */
   runApplied(): void {
-    const { checkpointEntries, probe } = this.#options
-    const since = this.#machine.applied.index - this.#checkpointer.lastIndex
+    const { checkpointEntries, probe, host } = this.#options
+    const { applied, segmentRoomBytes = Number.POSITIVE_INFINITY } = this.#machine
+    host.log.expectRoll(applied.index, segmentRoomBytes)
+    const since = applied.index - this.#checkpointer.lastIndex
     const isForced = since >= fewEntries && probe.provoke('replica.checkpoint-now')
     const isDue = since >= checkpointEntries && this.#machine.logBytes >= this.#worthLogBytes
     if (isDue || isForced) this.#takeCheckpoint()

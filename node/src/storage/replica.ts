@@ -62,6 +62,12 @@ export class PersistOrder {
     this.#advance()
   }
 
+  /** Calls `done` once all earlier requests have completed, which may be at once. */
+  whenSettled(done: () => void): void {
+    const step = new PersistStep(done, () => this.settle(step), false)
+    this.add(step)
+  }
+
   hardStateWritten(step: PersistStep): void {
     step.hardStateDone = true
     this.#advance()

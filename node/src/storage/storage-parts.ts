@@ -1,4 +1,4 @@
-// Starts and closes the parts of a running node's storage: the four actors that own files, the
+// Starts and closes the parts of a running node's storage: the five actors that own files, the
 // scrubber, the free-space monitor, and the state that they share. storage.ts uses them.
 import type { ActorRef } from '@quorate/actors'
 import type { WorkName } from '../observe/background-work.ts'
@@ -21,6 +21,7 @@ import {
   type ScrubFinding,
   type ScrubMetrics,
 } from './scrubber.ts'
+import { AppendersActor, type AppendersMessage } from './segments/appenders.ts'
 import { SegmentActor, type SegmentMessage } from './segments/segment-writer.ts'
 import type { EntryCache } from './shard-log/entry-cache.ts'
 import { LogReader } from './shard-log/log-reader.ts'
@@ -38,11 +39,13 @@ export interface StorageParts {
   readonly manifest: ActorRef<ManifestMessage>
   readonly wal: ActorRef<WalMessage>
   readonly segments: ActorRef<SegmentMessage>
+  readonly appends: ActorRef<AppendersMessage>
   readonly scrubber: ActorRef<ScrubberMessage>
   readonly space: ActorRef<DiskSpaceMessage>
   /** The actor objects, for reading their state and metrics directly. */
   readonly walActor: WalActor
   readonly segmentActor: SegmentActor
+  readonly appenders: AppendersActor
   /** Metrics that are kept here because their actors may be restarted. */
   readonly scrub: ScrubMetrics
   readonly found: { freeBytes: number | undefined; totalBytes: number | undefined }
@@ -58,7 +61,7 @@ export interface StorageParts {
 /** The services that the storage components need from storage.ts. */
 export interface PartsOwner {
   readonly logs: () => readonly ShardLogState[]
-  readonly copyForward: (log: ShardLogState, from: number, to: number) => void
+  readonly copyForward: (log: ShardLogState, from: number, to: number, written?: () => void) => void
   /** Stores a configuration in the hard state, and calls `done` once it is durable. */
   readonly settleConfiguration: (
     log: ShardLogState,
@@ -125,24 +128,17 @@ export function startParts(
     failed,
     isStopping,
     workFailed,
-    fileFilled: () => segments.reply({ type: 'work' }),
+    fileFilled: () => {
+      segments.reply({ type: 'work' })
+      appenders.listAll()
+    },
     diskFull: (full) => owner.diskFull('wal', full),
     movesNeedSpace: (): boolean => segmentActor.needsSpace,
   })
   const wal = spawner.spawn('wal', () => walActor, spawnOptions)
-  const segmentActor = new SegmentActor({
-    ...shared,
-    ...owner,
-    gate,
-    wal,
-    walFiles: walActor.files,
-    walBytes: () => walActor.metrics.bytes,
-    manifest,
-    manifestBytes: () => manifestActor.sizeBytes,
-    diskFull: (full) => owner.diskFull('segments', full),
-    workFailed,
-  })
-  const segments = spawner.spawn('segments', () => segmentActor, spawnOptions)
+  const writers = { ...shared, gate, wal, walActor, manifest, manifestActor }
+  const segmentParts = startSegments(writers, opened, spawner, owner)
+  const { segments, segmentActor, appenders } = segmentParts
   const reader = new LogReader(gate, openFiles, pending)
   const watch =
     disk.guard &&
@@ -154,11 +150,48 @@ export function startParts(
       event: owner.event,
     })
   const monitors = startMonitors({ ...shared, gate, walActor, watch }, spawner, owner)
-  const refs = { hardState, manifest, wal, segments }
-  return { ...shared, ...refs, ...monitors, walActor, segmentActor, reader, watch }
+  const refs = { hardState, manifest, wal }
+  return { ...shared, ...refs, ...segmentParts, ...monitors, walActor, reader, watch }
 }
 
 type Shared = Pick<StorageParts, 'disk' | 'folder' | 'identity' | 'settings' | 'openFiles'>
+
+type Writers = Shared &
+  Pick<StorageParts, 'remover' | 'wal' | 'walActor' | 'manifest'> & {
+    readonly gate: IoGate
+    readonly manifestActor: ManifestActor
+  }
+
+/** Starts the two actors that write segments: one moves entries from the WAL, and one appends new entries. */
+function startSegments(
+  writers: Writers,
+  { store }: OpenedStore,
+  spawner: Spawner,
+  owner: PartsOwner,
+): Pick<StorageParts, 'segments' | 'segmentActor' | 'appends' | 'appenders'> {
+  const { walActor, manifestActor } = writers
+  const workFailed = (error: unknown): void => owner.workFailed('segments', error)
+  const segmentActor = new SegmentActor({
+    ...writers,
+    ...owner,
+    walFiles: walActor.files,
+    walBytes: () => walActor.metrics.bytes,
+    manifestBytes: () => manifestActor.sizeBytes,
+    stopAppending: (log): boolean => appenders.stop(log),
+    diskFull: (full) => owner.diskFull('segments', full),
+    workFailed,
+  })
+  const segments = spawner.spawn('segments', () => segmentActor, spawnOptions)
+  const appenders = new AppendersActor(store.replicas, {
+    ...writers,
+    copyForward: owner.copyForward,
+    segments,
+    segmentActor,
+    workFailed,
+  })
+  const appends = spawner.spawn('appenders', () => appenders, spawnOptions)
+  return { segments, segmentActor, appends, appenders }
+}
 
 /**
  * Starts the scrubber and the free-space monitor. They restart after a failure, so their results
@@ -226,7 +259,7 @@ export function metricsOf(
   const { walActor, segmentActor, scrub, found } = parts
   const { batches, bytes, entries, seals, pendingBytes, writes } = walActor.metrics
   return {
-    walOutstandingSinceMs: writes.sinceMs,
+    walOutstandingSinceMs: parts.appenders.oldestSinceMs(writes.sinceMs),
     walWriteMs: (nowMs) => writes.typicalMs(nowMs),
     walWriteSeconds: walActor.metrics.writeSeconds,
     walBatches: batches,
@@ -247,11 +280,11 @@ export function metricsOf(
 
 /**
  * Closes the parts of storage, each before those that it sends work to: the scrubber, the
- * free-space monitor, segments, WAL, hard state and manifest. Cached read-only files are closed
+ * free-space monitor, appenders, segments, WAL, hard state and manifest. Cached read-only files are closed
  * last. Deleted files are restored first, because closing them would discard their content.
  */
 export function closeParts(parts: StorageParts, done: () => void): void {
-  const { scrubber, space, wal, segments, hardState, manifest, openFiles, pending } = parts
+  const { scrubber, space, appends, wal, segments, hardState, manifest, openFiles, pending } = parts
   const closeManifest = (): void => {
     close(manifest, () => {
       pending.whenIdle(() => {
@@ -264,7 +297,7 @@ export function closeParts(parts: StorageParts, done: () => void): void {
   const closeFiles = (): void => close(wal, () => close(hardState, closeManifest))
   const closeWatch = (): void => (parts.watch ? parts.watch.close(closeFiles) : closeFiles())
   const closeSegments = (): void => close(segments, () => pending.whenIdle(closeWatch))
-  close(scrubber, () => close(space, closeSegments))
+  close(scrubber, () => close(space, () => close(appends, closeSegments)))
 }
 
 function close(

@@ -106,7 +106,7 @@ export interface FollowerState {
 export type StorageDone = (error?: Error) => void
 
 export interface StorageMetrics {
-  /** The monotonic time at which the current WAL write began, or undefined if there is none. */
+  /** The monotonic time at which the oldest unfinished write of new entries began, or undefined if there is none. */
   readonly walOutstandingSinceMs: number | undefined
   /** Returns the recent duration of a synced write, or undefined if the WAL has been idle. */
   walWriteMs(monotonicMs: number): number | undefined
@@ -236,7 +236,7 @@ export class Storage {
     this.#parts = startParts(disk, folder, settings, opened, spawner, {
       logs: () => this.#logs(),
       settleConfiguration: (log, moved, done) => this.#settleConfiguration(log, moved, done),
-      copyForward: (log, from, to) => copyForward(this.#parts, log, from, to),
+      copyForward: (log, from, to, written) => copyForward(this.#parts, log, from, to, written),
       diskFull: (part, full) => this.#diskFull(part, full),
       failed: (error) => this.#fail(error),
       isStopping: () => this.#isStopping,
@@ -546,15 +546,17 @@ export class Storage {
       ring: this.#cache.ring,
       holeFound: (_, hole) => this.#handlers.holeFound?.(log.key, hole),
       committed: () => this.#committed(log),
+      whenPersisted: (done) => replica.order.whenSettled(done),
       dropBelow: (each, index, done) => this.#checkpoints.dropBelow(each, index, done),
     })
   }
 
   #committed(log: ShardLogState): void {
+    const { appenders, segmentActor, segments, walActor } = this.#parts
+    appenders.committed(log)
     this.#cache.evictMoved(log)
     this.#cache.trim()
-    const { segmentActor, segments, walActor } = this.#parts
-    if (segmentActor.tickScheduled) return
+    if (segmentActor.tickScheduled || log.appendingFrom !== undefined) return
     const movable = Math.min(log.commitIndex, log.durableIndex)
     const due = log.rolls[0]
     const rolls = due !== undefined && due <= movable

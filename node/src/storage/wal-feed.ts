@@ -1,6 +1,6 @@
 // Queues a log's entries for the WAL actor, both new entries and existing ones that are copied out
 // of an old WAL file. It splits requests that are larger than a batch, so that each part fits into
-// a file. On the write path, it comes after storage.ts and before wal.ts.
+// a file. On the write path, it comes after storage.ts and before segments/appenders.ts and wal.ts.
 
 import type { LogEntry } from './log/log-entry.ts'
 import { splitMissing } from './log/missing-entry.ts'
@@ -53,20 +53,31 @@ export function queueForWal(
 ): void {
   const { drop = false, reset, copied = false, truncateAfter, cut = [], entries = [] } = change
   const { shard, replicaId } = log
-  parts.wal.reply({
-    type: 'append',
-    request: { shard, replicaId, log, drop, reset, copied, truncateAfter, cut, entries, written },
+  parts.appenders.submit({
+    shard,
+    replicaId,
+    log,
+    drop,
+    reset,
+    copied,
+    truncateAfter,
+    cut,
+    entries,
+    stored: undefined,
+    written,
   })
 }
 
 /**
  * Writes entries from an old WAL file again into the newest, so that the old one can be released.
+ * `written` is called once the copies are on disk, unless one of the entries has left memory.
  */
 export function copyForward(
   parts: StorageParts,
   log: ShardLogState,
   from: number,
   to: number,
+  written: () => void = ignore,
 ): void {
   const entries: LogEntry[] = []
   for (let index = from; index <= to; index += 1) {
@@ -84,6 +95,7 @@ export function copyForward(
       // the next oldest file may be due for copying.
       parts.wal.reply({ type: 'release' })
       parts.segments.reply({ type: 'work' })
+      if (run === runs.at(-1)) written()
     })
   }
 }

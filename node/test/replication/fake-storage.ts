@@ -132,6 +132,8 @@ export class FakeLog implements ShardLog {
     return this.rolls.find((roll) => roll >= index)
   }
 
+  expectRoll(): void {}
+
   roll(index: number): void {
     if (!this.rolls.includes(index)) this.rolls.push(index)
   }

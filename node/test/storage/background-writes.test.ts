@@ -21,7 +21,9 @@ const roomy = { walFileBytes: 6 * mib, cacheBytesMax: 8 * mib }
 const hashes = (entries: readonly LogEntry[]) => entries.map(({ chain }) => chainText(chain))
 const moved = (node: TestNode) => node.storage.metrics().segmentEntries
 
+/** Commits entries that must move to their segment. From feature level 8 on, writes this large would be appended to it. */
 function commit(node: TestNode, count: number, sizeBytes = 120 * kib): LogEntry[] {
+  node.storage.raiseLevel(7)
   const entries = node.append(new Array<number>(count).fill(sizeBytes), 1)
   node.log().commit(entries.at(-1)!.index)
   return entries

@@ -2,6 +2,7 @@
 // on a node and the model alike. Every operation is total: one that makes no sense now does nothing,
 // so any subset of a failing run is a run too.
 
+import { keyedRandom } from '@quorate/actors'
 import { type CrashPoint, DiskCrash } from '@quorate/laboratory/simulator/devices/crash-points'
 import { QuorateError } from '@quorate/protocol'
 import { expect } from 'vitest'
@@ -31,6 +32,8 @@ export class CrashModel {
   readonly #toDamage: Operation[] = []
   /** Neither copy of the manifest outlives a crash. */
   losesManifest = false
+  /** How often storage has reached each of its probes. */
+  reached: ReadonlyMap<string, number> = new Map()
   rebuilds = 0
   refusals = 0
   #rebuilt = false
@@ -346,14 +349,26 @@ export class CrashModel {
   }
 }
 
-/** A store with windows so small that everything happens in it, after these operations and crashes. */
+/**
+ * A store with windows so small that everything happens in it, after these operations and crashes. With `appends`, most
+ * writes go straight to their segments.
+ */
 export function playedThrough(
   name: string,
   operations: readonly Operation[],
   copyForwardFiles: number,
   losesManifest = false,
+  appends = false,
 ): CrashModel {
+  const reached = new Map<string, number>()
+  const random = keyedRandom(name)
+  const probe = {
+    reached: (branch: string) => void reached.set(branch, (reached.get(branch) ?? 0) + 1),
+    provoke: (site: string) =>
+      appends && site.startsWith('storage.append') && random.integer(site, 4) < (site === 'storage.append-small' ? 3 : 1),
+  }
   const node = new TestNode(name, {
+    probe,
     walFileBytes: 48 * 1024,
     walBatchBytesMax: 12 * 1024,
     cacheBytesMax: 6 * 1024,
@@ -362,6 +377,7 @@ export function playedThrough(
   }).open()
   const model = new CrashModel(node)
   model.losesManifest = losesManifest
+  model.reached = reached
   for (const each of operations) model.play(each)
   model.crash('power')
   node.run(100)
@@ -369,3 +385,9 @@ export function playedThrough(
   expect(node.failure).toBeUndefined()
   return model
 }
+
+/** The two ways in which entries reach their segments. */
+export const ways = [
+  { way: 'with moves', appends: false },
+  { way: 'with appends', appends: true },
+]

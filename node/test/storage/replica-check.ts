@@ -65,7 +65,9 @@ export function checkReplica(
   for (let hole = log.holes()[0]; hole !== undefined; hole = log.holes()[0]) {
     if (seen.holes + seen.checkpointsLost > limit) throw new Error('repair does not end')
     // A retired segment that is there still may be without the state that it began with.
-    const isRetired = hole.where === 'checkpoint' && hole.lastIndex < replica.promisedStart
+    // The WAL may also refer to entries of a segment that retention has deleted.
+    const retiredThrough = replica.promisedStart - (hole.where === 'checkpoint' ? 1 : 0)
+    const isRetired = hole.where !== 'segment' && hole.lastIndex <= retiredThrough
     checkHole(node, replica, entries, hole, damaged || (rebuilt && isRetired))
     entries = settle(node, replica, log, entries, hole, seen)
   }

@@ -21,18 +21,23 @@ const named = {
   term: fc.maxSafeNat(),
   chain: fc.record({ high: fc.nat(0xffff_ffff), low: fc.nat(0xffff_ffff) }),
 }
-const { resetToSnapshot, ...others } = RecordKind
+const { resetToSnapshot, missing, reference, ...others } = RecordKind
+const run = {
+  ...named,
+  count: fc.nat(1000),
+  position: fc.nat(2 ** 31),
+  byteLength: fc.nat(2 ** 30),
+  lostFile: fc.constant(0),
+  segmentIndex: fc.constant(0),
+  endOffset: fc.constant(0),
+  appendTimeMs: fc.constant(0),
+}
 const record = fc.oneof(
-  fc.record<DirectoryRecord>({
-    ...named,
-    kind: fc.constantFrom(...Object.values(others)),
-    count: fc.nat(1000),
-    position: fc.nat(2 ** 30),
-    byteLength: fc.nat(2 ** 30),
-    lostFile: fc.nat(1e9),
-    endOffset: fc.constant(0),
-    appendTimeMs: fc.constant(0),
-  }),
+  fc.record<DirectoryRecord>({ ...run, kind: fc.constantFrom(...Object.values(others)) }),
+  fc.record<DirectoryRecord>({ ...run, kind: fc.constant(missing), lostFile: fc.nat(1e9) }),
+  fc
+    .tuple(fc.record<DirectoryRecord>({ ...run, kind: fc.constant(reference) }), fc.nat(2 ** 31))
+    .map(([each, distance]) => ({ ...each, segmentIndex: Math.max(each.index - distance, 0) })),
   fc.record<DirectoryRecord>({
     ...named,
     kind: fc.constant(resetToSnapshot),
@@ -40,6 +45,7 @@ const record = fc.oneof(
     position: fc.constant(0),
     byteLength: fc.constant(0),
     lostFile: fc.constant(0),
+    segmentIndex: fc.constant(0),
     endOffset: fc.maxSafeNat(),
     appendTimeMs: fc.maxSafeNat(),
   }),

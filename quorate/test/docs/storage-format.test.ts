@@ -52,6 +52,7 @@ const record: DirectoryRecord = {
   byteLength: 15,
   chain,
   lostFile: 16,
+  segmentIndex: 0,
   endOffset: 0,
   appendTimeMs: 0,
 }
@@ -88,12 +89,12 @@ function directoryRecord(): Layout {
     kind: RecordKind.missing,
     flags: 2,
     ...shardFields,
-    'append, missing: first index': 11,
-    'append, missing: term': 12,
-    'append, missing: number': 13,
+    'append, missing, reference: first index': 11,
+    'append, missing, reference: term': 12,
+    'append, missing, reference: number': 13,
     'append: position': 14,
-    'append: bytes': 15,
-    'append, missing: chain': chainNumber,
+    'append, reference: bytes': 15,
+    'append, missing, reference: chain': chainNumber,
     'missing: number of the file': 16,
   }
   return { bytes: directory().bytes.subarray(64, 128), fields }

@@ -145,7 +145,7 @@ export class Damages {
     this.scanDisks()
     if (name === 'lose-disk') return this.#loseAll(node)
     const damage = this.#draw(node, name, kind, purpose, path)
-    if (damage === undefined || this.#isGrowing(node, damage.path)) return false
+    if (damage === undefined || this.#isGrowing(node, damage)) return false
     if (isBeingNamed(node.disk, damage.path)) return false
     const after = intactCopies(this.#damagedImage(node, damage), dataFolder)
     if (!this.#mayBe(node.name, this.atlas.judge(node.name, after))) return false
@@ -331,16 +331,18 @@ export class Damages {
   }
 
   /**
-   * Whether the file is a segment that a running node is still writing. Such a file must not be damaged: the
+   * Whether the damage hits a part of a segment that a running node is still writing. That part must not be damaged: the
    * node does not verify it before deleting the good copy in the WAL, so data would be lost later.
    */
-  #isGrowing({ disk, running }: SimulatedNode, path: string): boolean {
+  #isGrowing({ disk, running }: SimulatedNode, damage: DiskDamage): boolean {
     if (!running) return false
-    const file = damageableFiles(disk, dataFolder).find((each) => each.path === path)
+    const file = damageableFiles(disk, dataFolder).find((each) => each.path === damage.path)
     if (file?.kind !== 'segment') return false
     const { replicas } = intactCopies(syncedImage(disk), dataFolder)
     const replica = replicas.get(`${file.group}.${file.replicaId}`)
-    return replica !== undefined && !replica.segments.has(file.number!)
+    if (replica === undefined) return false
+    const listedBytes = replica.segments.get(file.number!) ?? 0
+    return listedBytes === 0 || (file.sizeBytes > listedBytes && endOf(damage) > listedBytes)
   }
 
   #damagedImage({ name: node, disk }: SimulatedNode, damage: DiskDamage): DiskImage {
@@ -385,6 +387,12 @@ function isAccountable(name: DamageName, { kind }: DamageableFile, at: number): 
   const isWritten = kind === 'wal' || kind === 'segment' || kind.startsWith('hard')
   if (name === 'swap' || name === 'delete' || name === 'truncate') return !isWritten
   return kind !== 'wal' || at >= walHeaderBytes
+}
+
+/** Returns the position after the last byte that the damage may change. */
+function endOf(damage: DiskDamage): number {
+  if (damage.kind === 'flip') return damage.at! + 1
+  return damage.kind === 'zero' ? damage.from! + damage.byteLength! : Number.POSITIVE_INFINITY
 }
 
 function isKind(text: string): text is DamageableKind {

@@ -92,8 +92,8 @@ export interface IntactReplica {
   readonly start: number
   /** True if the checkpoint at `start` is readable, or if `start` is 0. */
   readonly startState: boolean
-  /** The first index of each segment in the manifest, which omits the segment that is still growing. */
-  readonly segments: ReadonlySet<number>
+  /** The listed size of each segment in the manifest, by its first index. The manifest omits a new segment at first. */
+  readonly segments: ReadonlyMap<number, number>
   /** The chain hash of each intact entry, by index. */
   readonly entries: ReadonlyMap<number, string>
   /** The indexes of all entries that the disk still refers to, whether or not they are intact. */
@@ -205,7 +205,7 @@ function replicaOf(
     hardState: copies,
     start: from,
     startState: from === 0 || isCheckpointWhole(image, checkpointPath(path, from), owner),
-    segments: new Set(listed?.segments.map(({ firstIndex }) => firstIndex)),
+    segments: new Map(listed?.segments.map(({ firstIndex, sizeBytes }) => [firstIndex, sizeBytes])),
     entries: new Map([...entries].filter(([index]) => index > from)),
     known: new Set([...known].filter((index) => index > from)),
   }
@@ -280,7 +280,16 @@ function readIntactWal(image: DiskImage, folder: string, numbers: readonly numbe
   }
   const replicas = new Map<string, Played>()
   const inOrder = [...batches].sort(([one], [other]) => one - other)
-  for (const [, batch] of inOrder) for (const record of batch.records) play(replicas, record, batch)
+  const segments = new Map<string, Uint8Array | undefined>()
+  const segmentOf = ({ shard, replicaId, segmentIndex }: DirectoryRecord) => {
+    const path = segmentPath(replicaFolder(folder, shardKey(shard), replicaId), segmentIndex)
+    if (!segments.has(path)) segments.set(path, image.bytes(path))
+    return segments.get(path)
+  }
+  for (const [, { records, payload }] of inOrder) {
+    for (const record of records)
+      play(replicas, record, record.kind === RecordKind.reference ? segmentOf(record) : payload)
+  }
   return { batches: new Set(batches.keys()), whole, replicas }
 }
 
@@ -320,7 +329,8 @@ interface Played {
   readonly known: Set<number>
 }
 
-function play(replicas: Map<string, Played>, record: DirectoryRecord, { payload }: Batch): void {
+/** `payload` holds the record's entries. For a reference, it is the whole segment file. */
+function play(replicas: Map<string, Played>, record: DirectoryRecord, payload: Uint8Array | undefined): void {
   const name = replicaName(record)
   let played = replicas.get(name)
   if (played === undefined) {
@@ -346,7 +356,8 @@ function playEntries(played: Played, record: DirectoryRecord, payload: Uint8Arra
   for (let count = 0; count < record.count; count += 1) {
     if (position + entryHeaderBytes > payload.byteLength) return
     const header = decodeEntryHeader(view, position)
-    if (header === undefined) return
+    // A reference may have outlived its file, whose place another file has taken.
+    if (header?.index !== record.index + count || header.term !== record.term) return
     const from = position + entryHeaderBytes
     const bytes = payload.subarray(from, from + header.payloadBytes)
     const entry = entryOf(header, chunksOf(bytes))

@@ -1,8 +1,9 @@
 // Tracks which entries have been synced on a simulated node's disk. It is the oracle for the rule
-// that a quorum of disks holds an entry before it is acknowledged. It listens to durable WAL
-// writes, so lookups are cheap, and `reload` rereads the synced files after a restart. An entry
+// that a quorum of disks holds an entry before it is acknowledged. It listens to durable
+// writes of the WAL and of segments, so lookups are cheap, and `reload` rereads the synced files after a restart. An entry
 // that is damaged later still counts, because it was synced.
 
+import { replicaFolder, segmentPath } from '@quorate/node/storage/folder/layout'
 import { parseChainText, sameChain } from '@quorate/node/storage/log/chain'
 import {
   decodeEntryHeader,
@@ -10,6 +11,7 @@ import {
   entryHeaderBytes,
 } from '@quorate/node/storage/log/entry-format'
 import { type ShardKey, shardKey } from '@quorate/node/storage/log/log-entry'
+import { indexBlockType } from '@quorate/node/storage/log-files/segment-format'
 import { walNumberOf } from '@quorate/node/storage/log-files/wal-file'
 import {
   announcedBlocks,
@@ -73,13 +75,21 @@ export class SyncedEntries {
   /** The logs by shard and replica id. A removed replica may share the disk with its replacement. */
   readonly #shards = new Map<ShardKey, Map<number, SyncedLog>>()
   readonly #salts = new Map<number, number>()
+  /** The synced appends to each segment file to which the WAL may still refer, oldest first. */
+  readonly #appends = new Map<string, { readonly position: number; readonly bytes: Uint8Array }[]>()
 
   /** `folder` is the node's data directory on the disk. */
   constructor(disk: SimulatedDisk, folder: string) {
     this.#disk = disk
     this.#folder = folder
     this.#prefix = `${folder}/wal/`
-    disk.onSynced((path, _position, bytes) => this.#written(path, bytes))
+    disk.onSynced((path, position, bytes) => {
+      if (path.startsWith(this.#prefix)) this.#written(path, bytes)
+      else if (path.includes('/seg-') && isAppend(position, bytes)) {
+        const earlier = (this.#appends.get(path) ?? []).filter((each) => each.position < position)
+        this.#appends.set(path, [...earlier, { position, bytes: bytes.slice() }])
+      }
+    })
   }
 
   /** Returns true if any replica of the shard on this disk has synced the entry. */
@@ -101,6 +111,7 @@ export class SyncedEntries {
   reload(): IntactCopies {
     // The data directory may have been replaced, in which case its WAL files count from 1 again.
     this.#salts.clear()
+    this.#appends.clear()
     const intact = intactCopies(syncedImage(this.#disk), this.#folder)
     for (const replica of intact.replicas.values()) {
       const log = this.#logOf(replica.key, replica.replicaId)
@@ -110,7 +121,6 @@ export class SyncedEntries {
   }
 
   #written(path: string, bytes: Uint8Array): void {
-    if (!path.startsWith(this.#prefix)) return
     const number = walNumberOf(path.slice(this.#prefix.length))
     if (number === undefined || bytes.byteLength < blockBytes) return
     const blocks = announcedBlocks(bytes.subarray(0, blockBytes), number)
@@ -122,7 +132,7 @@ export class SyncedEntries {
     for (const record of directory.records) this.#play(record, bytes.subarray(directoryBytes))
   }
 
-  #play(record: DirectoryRecord, payload: Uint8Array): void {
+  #play(record: DirectoryRecord, batch: Uint8Array): void {
     const { replicaId } = record
     const shard = shardKey(record.shard)
     const log = this.#logOf(shard, replicaId)
@@ -133,11 +143,12 @@ export class SyncedEntries {
       log.set(record.index, record.chain)
       log.snapshotIndex = record.index
     }
-    if (record.kind !== RecordKind.append) return
+    if (record.kind !== RecordKind.append && record.kind !== RecordKind.reference) return
     if (!record.copied) log.cutAfter(record.index - 1)
+    const payload = record.kind === RecordKind.append ? batch.subarray(record.position) : this.#referenced(record)
     const view = viewOf(payload)
-    let position = record.position
-    for (let count = 0; count < record.count; count += 1) {
+    let position = 0
+    for (let count = 0; count < record.count && position < payload.byteLength; count += 1) {
       const header = decodeEntryHeader(view, position)
       if (header === undefined) return
       log.set(header.index, header.chain)
@@ -148,6 +159,16 @@ export class SyncedEntries {
       }
       position += entryHeaderBytes + header.payloadBytes
     }
+  }
+
+  /** Returns the bytes of a reference. They are empty unless they were synced before the reference. */
+  #referenced({ shard, replicaId, segmentIndex, position }: DirectoryRecord): Uint8Array {
+    const path = segmentPath(replicaFolder(this.#folder, shardKey(shard), replicaId), segmentIndex)
+    const appends = this.#appends.get(path) ?? []
+    appends.splice(0, appends.findLastIndex((each) => each.position <= position))
+    const [append] = appends
+    if (append === undefined || append.position > position) return new Uint8Array(0)
+    return append.bytes.subarray(position - append.position)
   }
 
   #logOf(shard: ShardKey, replicaId: number): SyncedLog {
@@ -181,4 +202,16 @@ export class SyncedEntries {
     }
     return salt
   }
+}
+
+/** Returns true if a write to a segment consists of whole entries and the index block of an append, which a move's does not. */
+function isAppend(position: number, bytes: Uint8Array): boolean {
+  const view = viewOf(bytes)
+  for (let at = position === 0 ? blockBytes : 0; at + entryHeaderBytes <= bytes.byteLength; ) {
+    const header = decodeEntryHeader(view, at)
+    if (header === undefined) return false
+    if (header.type === indexBlockType) return header.baseOffset >= 0
+    at += header.sizeBytes
+  }
+  return false
 }

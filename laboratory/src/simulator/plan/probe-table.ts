@@ -30,6 +30,7 @@ const seldomAsked: ReadonlySet<string> = new Set<ProvokeSite>([
   'raft.snapshot-chunk-small',
   'replica.idle-early',
   'replica.snapshot-instead',
+  'storage.append-small',
 ])
 
 /**

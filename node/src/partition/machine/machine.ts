@@ -185,6 +185,9 @@ export class PartitionMachine {
     return this.#log.rolls
   }
   /** End of the last closed segment. */
+  get segmentRoomBytes(): number {
+    return this.#log.segmentRoomBytes
+  }
   get lastRoll(): RollPoint {
     return this.#log.lastRoll
   }

@@ -1,5 +1,5 @@
 // The format of a segment file. It has a header block and then entries. Each group of entries that
-// was moved from the WAL together is followed by an index block, padded to a 4 KiB boundary. An
+// was written together is followed by an index block, padded to a 4 KiB boundary. An
 // index block has an entry header of type 255, so that a scan can skip it, and points to the
 // previous index block. Start-up normally reads only the header and the index blocks. The layout is
 // in docs/reference/storage-format.md. segment-writer.ts writes segments, and segment.ts and
@@ -62,6 +62,11 @@ export interface IndexRun {
 export interface IndexBlock extends IndexRun {
   /** The position of the previous index block, or 0 if there is none. */
   readonly previousPosition: number
+  /**
+   * The index up to which the entries before an appended block were known to be committed. It is undefined for a block
+   * that a move or a repair has written, because those write only committed entries.
+   */
+  readonly committedIndex?: number | undefined
 }
 
 /** Returns the index block of a run, with what a data directory of this feature level may store. */
@@ -114,14 +119,15 @@ export function decodeSegmentHeader(block: Uint8Array): SegmentHeader | 'version
 
 /**
  * Encodes the index block that starts at `position` and ends on a block boundary. Its header has
- * the index, term and chain hash of `last`, the entry before it. The payload has the magic `QSIX`,
+ * the index, term and chain hash of `last`, the entry before it, and has `committedIndex` in place of a
+ * base offset. The payload has the magic `QSIX`,
  * the number of rows, the position of the previous index block (8 bytes, 0 for none), and a row for
  * about every 128 KiB. A row has an entry's index, position and append time, and the offset, term
  * and chain hash before that entry (8 bytes each). The rows may be followed by the magic `QSTS` and
  * `maxTimestampsMs`, as doubles, and those by the magic `QSHL` if the run has holes.
  */
 export function encodeIndexBlock(position: number, last: LogPoint, block: IndexBlock): Uint8Array {
-  const { maxTimestampsMs, hasHoles } = block
+  const { maxTimestampsMs, hasHoles, committedIndex = -1 } = block
   const rowsEnd = entryHeaderBytes + indexPreludeBytes + block.rows.length * indexRowBytes
   const used =
     rowsEnd +
@@ -149,8 +155,8 @@ export function encodeIndexBlock(position: number, last: LogPoint, block: IndexB
     type: indexBlockType,
     appendTimeMs: 0,
     payloadCrc: crc32c(chunksOf(bytes.subarray(entryHeaderBytes))),
-    baseOffset: -1,
-    nextOffset: -1,
+    baseOffset: committedIndex,
+    nextOffset: committedIndex,
   })
   return bytes
 }
@@ -173,7 +179,8 @@ export function decodeIndexBlock(header: EntryHeader, payload: Uint8Array): Inde
   const maxTimestampsMs = Array.from({ length: count + 1 }, timestampAt)
   const end = rowsEnd + 4 + 8 * maxTimestampsMs.length
   const hasHoles = end + 4 <= payload.byteLength && view.getUint32(end) === holesMagic
-  return { previousPosition, rows, maxTimestampsMs, hasHoles }
+  const block = { previousPosition, rows, maxTimestampsMs, hasHoles }
+  return header.baseOffset < 0 ? block : { ...block, committedIndex: header.baseOffset }
 }
 
 function writeRow(view: DataView, position: number, row: IndexRow): void {

@@ -1,12 +1,13 @@
 // Describes one segment file of a shard, and holds its sparse index in memory. A segment contains
-// only committed entries and is never truncated. Bytes after `sizeBytes` are left over from a crash
-// and are ignored. Recovery opens segments, segment-writer.ts writes them and log-reader.ts reads
+// only committed entries and is never truncated. Bytes after `sizeBytes` belong to an appender or are left
+// over, and are ignored. Recovery opens segments, segment-writer.ts writes them and log-reader.ts reads
 // them.
 
 import { QuorateError, viewOf } from '@quorate/protocol'
 import type { LogPoint } from '@quorate/raft'
 import type { Disk, DiskFile } from '../disk/disk.ts'
 import { readBytesSync } from '../disk/read-bytes.ts'
+import { segmentPath } from '../folder/layout.ts'
 import type { ManifestSegment } from '../folder/manifest.ts'
 import { sameChain } from '../log/chain.ts'
 import { decodeEntryHeader, entryHeaderBytes } from '../log/entry-format.ts'
@@ -74,6 +75,21 @@ export class Segment {
     this.index = index
   }
 
+  /** Adds entries that have been written and synced at the end of the file. */
+  grow(state: ManifestSegment, run: IndexRun): void {
+    this.last = state.last
+    this.sizeBytes = state.sizeBytes
+    this.indexPosition = state.indexPosition
+    this.ended ||= state.ended
+    this.index.extend(run)
+  }
+
+  /** Returns what the manifest stores about the segment. */
+  state(): ManifestSegment {
+    const { firstIndex, last, sizeBytes, indexPosition, ended } = this
+    return { firstIndex, last, sizeBytes, indexPosition, ended }
+  }
+
   summary(): SegmentSummary {
     return {
       firstIndex: this.firstIndex,
@@ -129,6 +145,13 @@ export class Segment {
   ): IndexRow | undefined {
     return this.index.row(Math.max(this.index.countBelow(column, value) - 1, 0))
   }
+}
+
+/** Returns a segment without entries, for a file that is about to be created in a replica's directory. */
+export function emptySegment(replicaFolder: string, previous: LogMark): Segment {
+  const firstIndex = previous.index + 1
+  const state = { firstIndex, last: previous, sizeBytes: 0, indexPosition: 0, ended: false }
+  return new Segment(segmentPath(replicaFolder, firstIndex), previous, state, new SegmentIndex())
 }
 
 /** Returns the index of a segment that has been scanned or rewritten as a whole. */

@@ -43,6 +43,8 @@ export const RecordKind = {
   dropReplica: 4,
   /** Lists log entries that are no longer readable. The batch holds no payload for them. */
   missing: 5,
+  /** Appends entries that are already synced in a segment file. The batch holds no payload for them. Since feature level 8. */
+  reference: 6,
 } as const
 export type RecordKind = (typeof RecordKind)[keyof typeof RecordKind]
 
@@ -66,11 +68,12 @@ export interface DirectoryRecord {
   readonly index: number
   /** The term shared by the entries that this record describes, or the snapshot's term for a reset. Otherwise 0. */
   readonly term: number
-  /** The number of entries for `append` and `missing`. Otherwise it is 0. */
+  /** The number of entries for `append`, `missing` and `reference`. Otherwise it is 0. */
   readonly count: number
   /**
    * For `append`, `position` and `byteLength` give the range of the entries, including their
-   * headers, in the payload. For `missing`, they give the lost range in the file `lostFile`.
+   * headers, in the payload. For `reference`, they give that range in the segment file. For
+   * `missing`, they give the lost range in the file `lostFile`.
    */
   readonly position: number
   readonly byteLength: number
@@ -78,6 +81,8 @@ export interface DirectoryRecord {
   readonly chain: Chain
   /** For `missing`: the number of the file in which the entries were lost. Otherwise it is 0. */
   readonly lostFile: number
+  /** For `reference`: the first index of the segment file, which is also its name. Otherwise it is 0. */
+  readonly segmentIndex: number
   /** For `resetToSnapshot`, this field and the next are the log's end offset and append time at the snapshot. */
   readonly endOffset: number
   readonly appendTimeMs: number
@@ -294,7 +299,8 @@ function writeRecord(view: DataView, position: number, record: DirectoryRecord):
   view.setUint32(position + 40, record.count)
   view.setUint32(position + 44, record.position)
   view.setUint32(position + 48, record.byteLength)
-  view.setUint32(position + 60, record.lostFile)
+  const isReference = record.kind === RecordKind.reference
+  view.setUint32(position + 60, isReference ? record.index - record.segmentIndex : record.lostFile)
 }
 
 function readRecords(view: DataView, position: number, count: number): DirectoryRecord[] {
@@ -309,19 +315,21 @@ function readRecord(view: DataView, position: number): DirectoryRecord {
   const kind = view.getUint8(position) as RecordKind
   const flags = view.getUint8(position + 1)
   const isReset = kind === RecordKind.resetToSnapshot
+  const index = readUint64(view, position + 24)
   return {
     kind,
     copied: (flags & copiedFlag) !== 0,
     begun: (flags & begunFlag) !== 0,
     shard: { topicId: readUint64(view, position + 8), partition: view.getUint32(position + 4) },
     replicaId: readUint64(view, position + 16),
-    index: readUint64(view, position + 24),
+    index,
     term: readUint64(view, position + 32),
     count: isReset ? 0 : view.getUint32(position + 40),
     position: isReset ? 0 : view.getUint32(position + 44),
     byteLength: isReset ? 0 : view.getUint32(position + 48),
     chain: { high: view.getUint32(position + 52), low: view.getUint32(position + 56) },
-    lostFile: isReset ? 0 : view.getUint32(position + 60),
+    lostFile: kind === RecordKind.missing ? view.getUint32(position + 60) : 0,
+    segmentIndex: kind === RecordKind.reference ? index - view.getUint32(position + 60) : 0,
     endOffset: isReset ? readUint64(view, position + 40) : 0,
     appendTimeMs: isReset
       ? view.getUint32(position + 48) * 0x1_0000_0000 + view.getUint32(position + 60)

@@ -136,6 +136,11 @@ export interface ShardLog {
   commit(index: number): void
   /** Makes a segment end at this index. Every replica must roll at the same indexes. Repeating the call is harmless. */
   roll(index: number): void
+  /**
+   * Says that the open segment will probably end once entries with `roomBytes` of payload follow `appliedIndex`. Storage
+   * then appends no later entries to that segment's file. A wrong guess only costs some extra writes.
+   */
+  expectRoll(appliedIndex: number, roomBytes: number): void
   /** Returns the first index from `index` on at which a segment ends, or undefined if that segment is still open. */
   segmentEndFrom(index: number): number | undefined
   /** Reads entries. `done` may be called synchronously, for example if the entries are in memory. */

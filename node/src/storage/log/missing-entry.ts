@@ -13,6 +13,8 @@ export interface Loss {
   readonly fileNumber: number
   readonly from: number
   readonly to: number
+  /** The damaged bytes, if the WAL only refers to them. This is for reports, and is not stored. */
+  readonly referenced?: { readonly file: string; readonly from: number; readonly to: number }
 }
 
 export interface MissingEntry extends LogEntry {

@@ -124,6 +124,8 @@ interface FoundSegment {
   readonly sizeBytes: number
   /** The state of the segment at the end of each index block, in file order. */
   readonly ends: readonly Omit<ManifestSegment, 'firstIndex' | 'ended'>[]
+  /** The index up to which the index blocks prove that the entries are committed. */
+  readonly committedIndex: number
 }
 
 interface FoundShard {
@@ -187,24 +189,25 @@ function segmentOf(
     replicaId === owner.replicaId &&
     previous.index + 1 === firstIndex
   if (!isOurs) return undefined
-  return { firstIndex, previous, sizeBytes: file.sizeSync(), ends: endsOf(file, previous) }
+  return { firstIndex, previous, sizeBytes: file.sizeSync(), ...endsOf(file, previous) }
 }
 
 /**
  * Returns the state of a segment at each of its index blocks. The scan stops at the first entry
  * that is damaged or out of sequence.
  */
-function endsOf(file: DiskFile, previous: LogMark): FoundSegment['ends'] {
+function endsOf(file: DiskFile, previous: LogMark): Pick<FoundSegment, 'ends' | 'committedIndex'> {
   const ends: { last: LogMark; sizeBytes: number; indexPosition: number }[] = []
   const scanner = new EntryScanner(blockBytes)
   const size = file.sizeSync()
   let last = previous
+  let committedIndex = previous.index
   for (let from = blockBytes; from < size; from += windowBytes) {
     const window = new Uint8Array(Math.min(windowBytes, size - from))
     readBytesSync(file, window, from)
     scanner.feed(window)
     for (let scanned = scanner.next(); scanned !== undefined; scanned = scanner.next()) {
-      if (scanned === 'damaged') return ends
+      if (scanned === 'damaged') return { ends, committedIndex }
       const { header, payload, position } = scanned
       const entry = entryOf(header, payload)
       if (header.type === indexBlockType) {
@@ -214,9 +217,11 @@ function endsOf(file: DiskFile, previous: LogMark): FoundSegment['ends'] {
           bytes.set(piece, at)
           at += piece.byteLength
         }
-        if (decodeIndexBlock(header, bytes) === undefined) return ends
+        const block = decodeIndexBlock(header, bytes)
+        if (block === undefined) return { ends, committedIndex }
+        committedIndex = Math.max(committedIndex, block.committedIndex ?? last.index)
         ends.push({ last, sizeBytes: position + header.sizeBytes, indexPosition: position })
-      } else if (verifyEntry(last, entry) !== undefined) return ends
+      } else if (verifyEntry(last, entry) !== undefined) return { ends, committedIndex }
       else {
         const { index, term, chain, appendTimeMs, nextOffset } = entry
         const endOffset = nextOffset < 0 ? last.endOffset : nextOffset
@@ -224,7 +229,7 @@ function endsOf(file: DiskFile, previous: LogMark): FoundSegment['ends'] {
       }
     }
   }
-  return ends
+  return { ends, committedIndex }
 }
 
 interface JoinedSegment {
@@ -236,8 +241,10 @@ interface JoinedSegment {
 function joined(found: readonly FoundSegment[]): JoinedSegment[] {
   const segments: JoinedSegment[] = []
   let next: LogMark | undefined
-  for (const { firstIndex, previous, sizeBytes, ends } of [...found].reverse()) {
-    const end = ends.findLast(({ last }) => next === undefined || isSame(last, next))
+  for (const { firstIndex, previous, sizeBytes, ends, committedIndex } of [...found].reverse()) {
+    const end = ends.findLast(({ last }) =>
+      next === undefined ? last.index <= committedIndex : isSame(last, next),
+    )
     if (end !== undefined) {
       segments.unshift({ previous, state: { ...end, firstIndex, ended: true } })
     } else if (next === undefined) continue

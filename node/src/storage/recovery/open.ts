@@ -168,8 +168,11 @@ function firstBatch(store: RecoveredStore): WalBatch | undefined {
   const settles = isLosing(store)
   if (last === undefined && !settles) return undefined
   const batch = new WalBatch()
-  const add = (work: WalWork): void => batch.add(work, () => {})
-  for (const read of unlessSealed(last)?.read ?? []) for (const work of worksOf(read)) add(work)
+  const add = (work: Repeated): void => batch.add({ ...work, stored: undefined }, () => {})
+  for (const read of unlessSealed(last)?.read ?? []) {
+    if (read.record.kind === RecordKind.reference) batch.records.push(read.record)
+    else for (const work of worksOf(read)) add(work)
+  }
   for (const { log } of store.replicas) {
     const { shard, replicaId, lastIndex } = log
     const work = { shard, replicaId, drop: false, copied: false, truncateAfter: undefined }
@@ -179,7 +182,9 @@ function firstBatch(store: RecoveredStore): WalBatch | undefined {
   return batch
 }
 
-function worksOf({ record, entries }: WalRecord): WalWork[] {
+type Repeated = Omit<WalWork, 'stored'>
+
+function worksOf({ record, entries }: WalRecord): Repeated[] {
   const { shard, replicaId, copied, kind } = record
   const work = { shard, replicaId, copied, drop: false, truncateAfter: undefined }
   switch (kind) {
@@ -392,16 +397,20 @@ function removeLeftoversSync(
     // This is the copy of a deleted WAL file whose restore was interrupted.
     if (/^wal-\d+\.tmp$/.test(name)) disk.removeSync(`${walFolder(folder)}/${name}`)
   }
-  const live = new Map(store.replicas.map(({ log }) => [replicaName(log), log]))
+  const live = new Map(store.replicas.map((replica) => [replicaName(replica.log), replica]))
   const lost = new Set(store.lost.map(replicaName))
   const shards = shardsFolder(folder)
   const trash = trashFolder(folder)
   for (const name of disk.listSync(shards)) {
-    const log = live.get(name)
+    const replica = live.get(name)
     // Keep the files of a replica that has lost its term and vote, until that replica is dropped.
     if (lost.has(name)) continue
-    if (log !== undefined) {
-      const segments = new Set(log.segmentList.map((segment) => segment.firstIndex))
+    if (replica !== undefined) {
+      const { log, referenced } = replica
+      const segments = new Set([
+        ...log.segmentList.map(({ firstIndex }) => firstIndex),
+        ...referenced,
+      ])
       const checkpoints = new Set(log.checkpointList)
       removeUnlisted(disk, `${shards}/${name}`, segments, checkpoints)
     } else if (!disk.existsSync(`${trash}/${name}`)) {

@@ -18,6 +18,7 @@ import { openSegmentSync, Segment, type SegmentOwner, wholeIndexOf } from '../lo
 import type { WalIdentity } from '../log-files/wal-file.ts'
 import { lostSegment, type ScannedSegment, scanSegmentSync } from '../segments/segment-scan.ts'
 import { ShardLogState } from '../shard-log/shard-log.ts'
+import { inSegment } from '../shard-log/tail.ts'
 import type { StorageEvent } from '../wal/wal-recovery.ts'
 import type { ReplayedEntry, ReplayedLog } from '../wal/wal-replay.ts'
 
@@ -40,6 +41,8 @@ export interface RecoveredReplica {
   readonly checkpoint: StoredCheckpoint | undefined
   /** The entries that are stored in the WAL, in order. They are already part of `log`. */
   readonly walEntries: readonly ReplayedEntry[]
+  /** The first indexes of the segment files that hold some of `walEntries`, because a crash interrupted an appender. */
+  readonly referenced: readonly number[]
   /**
    * True if the WAL may have untrusted records beyond the end of the log, so start-up must record where the log ends.
    */
@@ -155,7 +158,10 @@ export function buildReplica(
     reports.push({ group: log.key, state: 'unknown-tail', file: folder, from: 0, to: 0, detail })
   }
   const isRecordNew = record !== before
-  return { pair, record, isRecordNew, log, checkpoint, walEntries, cut: replayed.cut, reports }
+  const references = walEntries.filter(({ place }) => place.position === inSegment)
+  const referenced = [...new Set(references.map(({ place }) => place.segmentIndex))]
+  const { cut } = replayed
+  return { pair, record, isRecordNew, log, checkpoint, walEntries, referenced, cut, reports }
 }
 
 function recordOf(

@@ -7,7 +7,14 @@ import type { LogMark } from '../log/log-view.ts'
 import type { ShardLogState } from '../shard-log/shard-log.ts'
 import type { MovedSegment, MoveOutcome } from './segment-move.ts'
 
-export function withMoved(manifest: Manifest, outcomes: readonly MoveOutcome[]): Manifest {
+type LogEpoch = Pick<MoveOutcome, 'log' | 'epoch'>
+
+/** The new states of one log's segments. */
+export interface GrownSegments extends LogEpoch {
+  readonly moved: readonly Pick<MovedSegment, 'state'>[]
+}
+
+export function withMoved(manifest: Manifest, outcomes: readonly GrownSegments[]): Manifest {
   const shards = new Map(manifest.shards.map((each) => [replicaName(each), each]))
   for (const outcome of outcomes) {
     const { log, moved } = outcome
@@ -24,7 +31,7 @@ export function withMoved(manifest: Manifest, outcomes: readonly MoveOutcome[]):
 }
 
 /** Returns true if the replica was dropped, or its log was reset, during the move. */
-export function isStale({ log, epoch }: MoveOutcome): boolean {
+export function isStale({ log, epoch }: LogEpoch): boolean {
   return log.dropped || log.epoch !== epoch
 }
 
@@ -45,7 +52,7 @@ export function withRewritten(
 
 function mergeSegments(
   known: readonly ManifestSegment[],
-  moved: readonly MovedSegment[],
+  moved: GrownSegments['moved'],
 ): ManifestSegment[] {
   const byFirst = new Map(known.map((state) => [state.firstIndex, state]))
   for (const { state } of moved) byFirst.set(state.firstIndex, state)

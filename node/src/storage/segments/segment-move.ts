@@ -12,20 +12,18 @@ import type { IoGate } from '../../scheduling/io-gate.ts'
 import type { Disk, DiskError, DiskFile } from '../disk/disk.ts'
 import { Gatherer } from '../disk/gather.ts'
 import { create } from '../disk/replace-file.ts'
-import { segmentPath } from '../folder/layout.ts'
 import type { ManifestSegment } from '../folder/manifest.ts'
 import { entryHeaderBytes, writeEntryHeader } from '../log/entry-format.ts'
 import { isLargeEntry, type LogEntry } from '../log/log-entry.ts'
 import type { LogMark } from '../log/log-view.ts'
 import { TimestampReader } from '../log/record-timestamps.ts'
-import { Segment } from '../log-files/segment.ts'
+import { emptySegment, type Segment } from '../log-files/segment.ts'
 import {
   encodeIndexBlock,
   encodeSegmentHeader,
   type IndexRun,
   indexBlockOf,
 } from '../log-files/segment-format.ts'
-import { SegmentIndex } from '../log-files/segment-index.ts'
 import { SegmentIndexer } from '../log-files/segment-indexer.ts'
 import type { WalIdentity } from '../log-files/wal-file.ts'
 import { blockBytes } from '../log-files/wal-format.ts'
@@ -163,16 +161,8 @@ export class SegmentMove {
     const { disk, identity } = this.#options
     const { shard, replicaId, folder } = this.#log
     const previous = this.#at
-    const path = segmentPath(folder, previous.index + 1)
-    const state = {
-      firstIndex: previous.index + 1,
-      last: previous,
-      sizeBytes: 0,
-      indexPosition: 0,
-      ended: false,
-    }
-    const segment = new Segment(path, previous, state, new SegmentIndex())
-    create(disk, path, (openError, file) => {
+    const segment = emptySegment(folder, previous)
+    create(disk, segment.path, (openError, file) => {
       this.#then(openError, () => {
         const header = encodeSegmentHeader({ identity, shard, replicaId, previous })
         this.#gatherer.add(header)

@@ -67,6 +67,8 @@ export interface SegmentWriterOptions {
   ) => void
   /** Copies the entries from `from` to `to` into the newest WAL file. */
   readonly copyForward: (log: ShardLogState, from: number, to: number) => void
+  /** Makes the log's appenders close, and returns true if none is left. Each sends `work` once it has closed. */
+  readonly stopAppending: (log: ShardLogState) => boolean
   readonly diskFull: (full: boolean) => void
   readonly workFailed: (error: unknown) => void
   /** Reports that a damaged segment has been rewritten. */
@@ -147,7 +149,9 @@ export class SegmentActor implements Actor<SegmentMessage> {
   started(context: ActorContext<SegmentMessage>): void {
     this.#context = context
     const { logs } = this.#options
-    this.#continue(() => this.#repairs.push(...wornSegments(logs())))
+    this.#continue(() => {
+      for (const task of wornSegments(logs())) this.#queueRepair(task)
+    })
     this.#tickLater(gatherMs)
   }
 
@@ -183,7 +187,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
         dropBelow(this.#options, message, (run) => this.#continue(run))
         return
       case 'repair':
-        this.#repairs.push(message.task)
+        this.#queueRepair(message.task)
         this.#tick()
         return
       case 'retry-later':
@@ -194,6 +198,11 @@ export class SegmentActor implements Actor<SegmentMessage> {
         if (!this.#busy) message.done()
         return
     }
+  }
+
+  #queueRepair(task: RepairTask): void {
+    task.log.segmentClaims += 1
+    this.#repairs.push(task)
   }
 
   #runAfter(delayMs: number, run: () => void): void {
@@ -210,7 +219,8 @@ export class SegmentActor implements Actor<SegmentMessage> {
   #tick(): void {
     if (this.#busy || this.#closing !== undefined) return
     this.#options.wal.reply({ type: 'release' })
-    const repair = this.#repairs.shift()
+    const ready = this.#repairs.findIndex(({ log }) => this.#options.stopAppending(log))
+    const [repair] = ready === -1 ? [] : this.#repairs.splice(ready, 1)
     if (repair !== undefined) {
       this.#busy = true
       this.#repair(repair)
@@ -232,6 +242,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
   /** Returns the index up to which a log's entries should move now, or undefined if no move is due. */
   #dueThrough(log: ShardLogState): number | undefined {
     const { settings, walFiles } = this.#options
+    if (log.appendingFrom !== undefined) return undefined
     const { current } = walFiles
     const hole = log.damaged.after(log.settled.index)
     const movable = Math.min(log.commitIndex, log.durableIndex, (hole?.firstIndex ?? Infinity) - 1)
@@ -272,6 +283,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
       whenDue(this.movesEarly(log) ? 0 : log.tailBytes, () => {
         // The move includes the entries that have arrived since the job began, because they are still cached.
         const through = this.#dueThrough(log) ?? log.settled.index
+        log.segmentClaims += 1
         new SegmentMove(log, through, options, ended).start()
       })
     }
@@ -282,9 +294,14 @@ export class SegmentActor implements Actor<SegmentMessage> {
     try {
       this.#takeOver(outcomes)
     } catch (error) {
-      this.#busy = false
+      this.#endJob(outcomes)
       this.#failed([error])
     }
+  }
+
+  #endJob(outcomes: readonly MoveOutcome[]): void {
+    this.#busy = false
+    for (const { log } of outcomes) if (!this.#stuck.has(log)) log.segmentClaims -= 1
   }
 
   #takeOver(outcomes: readonly MoveOutcome[]): void {
@@ -300,7 +317,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
     this.#options.diskFull(errors.length > others.length)
     const changed = outcomes.filter(({ moved }) => moved.length > 0)
     const finish = (): void => {
-      this.#busy = false
+      this.#endJob(outcomes)
       if (this.#closing !== undefined) this.#closing()
       else if (others.length > 0) this.#failed(others)
       else this.#tickLater(errors.length > 0 ? this.#options.settings.diskRetryMs : gatherMs)
@@ -316,7 +333,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
         done: () => {
           this.#continue(() => {
             for (const outcome of changed) this.#settleOrStop(outcome)
-            this.#thinIndexes()
+            this.thinIndexes()
             this.#options.wal.reply({ type: 'release' })
             finish()
           })
@@ -355,6 +372,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
     const { log, segment, hole } = task
     const finish = (error?: Error): void => {
       this.#busy = false
+      log.segmentClaims -= 1
       task.done(error)
       if (this.#closing !== undefined) this.#closing()
       else this.#tickLater(gatherMs)
@@ -427,11 +445,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
     const { log, moved, entries, bytes } = outcome
     if (isStale(outcome)) return
     for (const { segment, isNew, state, run } of moved) {
-      segment.last = state.last
-      segment.sizeBytes = state.sizeBytes
-      segment.indexPosition = state.indexPosition
-      segment.ended ||= state.ended
-      segment.index.extend(run)
+      segment.grow(state, run)
       if (isNew) log.segmentList.push(segment)
     }
     log.settle(required(moved.at(-1), 'only a move that wrote a segment is settled').state.last)
@@ -440,7 +454,7 @@ export class SegmentActor implements Actor<SegmentMessage> {
   }
 
   /** Keeps the sparse indexes of all segments within `indexRowsMax`. */
-  #thinIndexes(): void {
+  thinIndexes(): void {
     const { logs, settings } = this.#options
     const segments = logs().flatMap(({ segmentList }) => segmentList)
     const totalBytes = segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
@@ -535,9 +549,10 @@ export function dropBelow(
 ): void {
   const { epoch } = log
   const checkpoints = new Set(log.checkpointList)
-  // Consider only segments that have ended, because the last one may still be growing.
+  // Consider only segments that have ended and that no appender uses, because the others may still be growing.
+  const through = Math.min(index, (log.appendingFrom ?? Number.POSITIVE_INFINITY) - 1)
   const start = log.segmentList.findLast(
-    ({ last, ended }) => ended && last.index <= index && checkpoints.has(last.index),
+    ({ last, ended }) => ended && last.index <= through && checkpoints.has(last.index),
   )?.last
   if (log.dropped || start === undefined || start.index <= log.start.index) {
     done(undefined, log.start.index)

@@ -173,14 +173,14 @@ export class EntryCache {
     return true
   }
 
-  /** Evicts the previous round's entries into the ring, except those of logs that have cached more than `busyBytes`. */
+  /** Evicts the previous round's entries into the ring, except those of logs that append or have cached more than `busyBytes`. */
   #endRound(busyBytes: number): void {
     const due = this.#previous
     this.#previous = this.#current
     this.#current = new Map()
     this.#currentBytes = 0
     for (const [log, index] of due) {
-      if (log.cachedBytes > busyBytes) continue
+      if (log.cachedBytes > busyBytes || log.appendingFrom !== undefined) continue
       const { cachedFrom } = log
       while (log.cachedFrom <= index && this.#evictEarly(log, this.ring));
       // Entries that are not committed yet get another chance in the next round.

@@ -223,6 +223,7 @@ export class LogHoles {
       file: walPath(folderOf(folderOf(this.#log.folder)), loss.fileNumber),
       from: loss.from,
       to: loss.to,
+      ...loss.referenced,
     }
   }
 }

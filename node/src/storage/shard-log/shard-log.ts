@@ -7,6 +7,7 @@ import type { QuorateError } from '@quorate/protocol'
 import type { Configuration, LogPoint } from '@quorate/raft'
 import { outOfBounds, required } from '../../observe/invariants.ts'
 import type { LogHole } from '../log/damage.ts'
+import { entryHeaderBytes } from '../log/entry-format.ts'
 import { type LogEntry, type ShardId, type ShardKey, shardKey } from '../log/log-entry.ts'
 import type {
   EncodedEntries,
@@ -27,7 +28,7 @@ import type { Segment } from '../log-files/segment.ts'
 import { type EntryRing, notInRing } from './entry-ring.ts'
 import { LogHoles } from './log-holes.ts'
 import { type LogReader, storedBetween } from './log-reader.ts'
-import { Tail, type TailRecord } from './tail.ts'
+import { inSegment, Tail, type TailRecord } from './tail.ts'
 import { findSpan, noteSpan } from './timestamp-spans.ts'
 
 /**
@@ -48,6 +49,8 @@ export interface LogOwner {
   holeFound(log: ShardLogState, hole: LogHole): void
   /** Reports that more entries are committed or durable, so a move to a segment may be due. */
   committed(log: ShardLogState): void
+  /** Calls `done` once all earlier requests for the log are on disk, even if its replica has been dropped since. */
+  whenPersisted(done: () => void): void
   dropBelow(
     log: ShardLogState,
     index: number,
@@ -100,6 +103,10 @@ export class ShardLogState implements ShardLog {
   durableIndex: number
   dropped = false
   servesReads = false
+  /** The first index of the oldest segment file that an appender is using, or undefined if the log has no appender. */
+  appendingFrom: number | undefined
+  /** The number of moves and repairs that have claimed the log's segments. No appender starts until it is 0. */
+  segmentClaims = 0
   /** The newest configuration entry that was evicted from memory. */
   configuration: MovedConfiguration | undefined
   /** The memory that the cached entries use. */
@@ -115,6 +122,9 @@ export class ShardLogState implements ShardLog {
   #lastUncopied = 0
   /** The size of the entries after `#settled`. */
   #tailBytes = 0
+  /** The arguments of the last call of `expectRoll`. */
+  #appliedIndex = 0
+  #segmentRoomBytes: number = Number.POSITIVE_INFINITY
   #owner: LogOwner | undefined
 
   constructor(restored: RestoredLog) {
@@ -145,7 +155,10 @@ export class ShardLogState implements ShardLog {
   get start(): LogMark {
     return this.#start
   }
-  /** The last entry that is stored in a segment listed in both copies of the manifest. */
+  /**
+   * The last entry that is stored in a segment. Both copies of the manifest list it, unless an appender still keeps the
+   * WAL files from which start-up would recover it.
+   */
   get settled(): LogMark {
     return this.#settled
   }
@@ -269,6 +282,7 @@ export class ShardLogState implements ShardLog {
     this.#settled = mark
     this.segmentList = []
     this.rolls = []
+    this.#segmentRoomBytes = Number.POSITIVE_INFINITY
     this.tail = new Tail(mark)
     this.#cachedFrom = mark.index + 1
     this.#tailBytes = 0
@@ -322,7 +336,8 @@ export class ShardLogState implements ShardLog {
       if (entry.index <= this.durableIndex) return
       if (this.recordOf(entry) === undefined) continue
       this.durableIndex = entry.index
-      if (this.commitIndex >= entry.index || this.rolls.length > 0) this.#owner?.committed(this)
+      const isAwaited = this.rolls.length > 0 || this.appendingFrom !== undefined
+      if (this.commitIndex >= entry.index || isAwaited) this.#owner?.committed(this)
       return
     }
   }
@@ -342,14 +357,32 @@ export class ShardLogState implements ShardLog {
     this.rolls.sort((one, other) => one - other)
   }
 
+  expectRoll(appliedIndex: number, roomBytes: number): void {
+    this.#appliedIndex = appliedIndex
+    this.#segmentRoomBytes = roomBytes
+  }
+
+  /** Returns the index at which the first segment after `settled` is known or expected to end, or Infinity. */
+  nextRoll(): number {
+    const [known] = this.rolls
+    if (known !== undefined) return known
+    let roomBytes = this.#segmentRoomBytes
+    const from = Math.max(this.#appliedIndex, this.#settled.index) + 1
+    for (let index = from; index <= this.lastIndex; index += 1) {
+      roomBytes -= this.tail.at(index).sizeBytes - entryHeaderBytes
+      if (roomBytes <= 0) return index
+    }
+    return Number.POSITIVE_INFINITY
+  }
+
   segmentEndFrom(index: number): number | undefined {
     const segment = this.segmentList.find(({ ended, last }) => ended && last.index >= index)
     return segment?.last.index ?? this.rolls.find((roll) => roll >= index)
   }
 
   /**
-   * Records that the entries up to `mark` are now in segments and no longer need their WAL files.
-   * Call it once both manifests list those segments.
+   * Records that the entries up to `mark` are now in segments and no longer keep their WAL files in use.
+   * If the manifests do not list those segments yet, the caller must keep the files.
    */
   settle(mark: LogMark): void {
     for (let index = this.#settled.index + 1; index <= mark.index; index += 1) {
@@ -373,7 +406,7 @@ export class ShardLogState implements ShardLog {
     const index = this.#cachedFrom
     if (index > this.durableIndex || index > this.commitIndex) return 0
     const record = this.tail.at(index)
-    if (record.isMissing) return 0
+    if (record.isMissing || record.position === inSegment) return 0
     const entry = this.tail.entryAt(index)
     this.#keepConfiguration(entry)
     record.ringPosition = ring?.add(entry) ?? notInRing

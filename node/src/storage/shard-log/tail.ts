@@ -8,6 +8,9 @@ import type { LogMark } from '../log/log-view.ts'
 import type { WalFile } from '../log-files/wal-file.ts'
 import { notInRing } from './entry-ring.ts'
 
+/** The position of an entry for which its WAL file has only a reference to a segment file. */
+export const inSegment = -1
+
 export class TailRecord implements LogMark {
   /** The entry, or undefined once it is evicted. It must then be read from the ring, the WAL or a segment. */
   entry: LogEntry | undefined
@@ -33,6 +36,7 @@ export class TailRecord implements LogMark {
    * The WAL file with the entry. It is undefined before the write and after the move to a segment.
    */
   file: WalFile | undefined
+  /** The entry's position in `file`, or `inSegment`. */
   position = 0
 
   constructor(entry: LogEntry, before: LogMark) {

@@ -33,6 +33,14 @@ export interface WalWork {
   readonly entries: readonly LogEntry[]
   /** True if the entries are copied forward from an older batch, or fill a hole. */
   readonly copied: boolean
+  /** Where the entries are already synced, one after the other. The batch then stores only a reference to them. */
+  readonly stored: SegmentPlace | undefined
+}
+
+export interface SegmentPlace {
+  /** The first index of the segment file. */
+  readonly segmentIndex: number
+  readonly position: number
 }
 
 /** The maximum number of directory records in a batch. Only a batch with a single request is allowed to exceed it. */
@@ -70,6 +78,7 @@ function plainRecord({ shard, replicaId }: WalWork, kind: RecordKind): Directory
     byteLength: 0,
     chain: emptyChain,
     lostFile: 0,
+    segmentIndex: 0,
     endOffset: 0,
     appendTimeMs: 0,
   }
@@ -97,7 +106,8 @@ export class WalBatch {
     if (this.isEmpty) return true
     let pieces = 0
     // At worst, an entry's header adds one buffer to the vectored write, and each piece of its payload adds two.
-    for (const entry of work.entries) pieces += 1 + 2 * entry.payload.pieces.length
+    if (work.stored === undefined)
+      for (const entry of work.entries) pieces += 1 + 2 * entry.payload.pieces.length
     return (
       this.#recordsWith(work) <= recordsMax &&
       this.#payloadBytesWith(work) <= bytesMax &&
@@ -116,18 +126,22 @@ export class WalBatch {
     return this.records.length + entries.length + 2
   }
 
-  #payloadBytesWith({ entries }: WalWork): number {
+  #payloadBytesWith({ entries, stored }: WalWork): number {
     let bytes = this.payloadBytes
-    for (const entry of entries) bytes += entry.sizeBytes
+    if (stored === undefined) for (const entry of entries) bytes += entry.sizeBytes
     return bytes
   }
 
-  /** Adds one request's changes to the batch, and calls `placed` with the position of each entry in the payload. */
+  /** Adds one request's changes to the batch, and calls `placed` with the position of each entry that is in the payload. */
   add(work: WalWork, placed: (entry: LogEntry, position: number) => void): void {
     const { truncateAfter, entries } = work
     if (work.drop) this.#addMark(work, RecordKind.dropReplica, 0)
     if (work.reset !== undefined) this.#addReset(work, work.reset)
     if (truncateAfter !== undefined) this.#addMark(work, RecordKind.truncateAfter, truncateAfter)
+    if (work.stored !== undefined) {
+      this.#addReferences(work, work.stored)
+      return
+    }
     const [first] = entries
     if (first !== undefined && isMissing(first)) {
       this.#addMissing(work, first, placed)
@@ -184,10 +198,40 @@ export class WalBatch {
       byteLength: this.payloadBytes - start,
       chain,
       lostFile: 0,
+      segmentIndex: 0,
       endOffset: 0,
       appendTimeMs: 0,
     })
     return to
+  }
+
+  /** Adds one reference for each term among the entries. */
+  #addReferences(work: WalWork, { segmentIndex, position: start }: SegmentPlace): void {
+    const { entries } = work
+    let position = start
+    for (let from = 0; from < entries.length;) {
+      const { index, term } = entries[from] ?? outOfBounds()
+      let count = 0
+      let byteLength = 0
+      for (let entry = entries[from]; entry?.term === term; entry = entries[from + count]) {
+        count += 1
+        byteLength += entry.sizeBytes
+      }
+      from += count
+      const { chain } = entries[from - 1] ?? outOfBounds()
+      const record = plainRecord(work, RecordKind.reference)
+      this.records.push({
+        ...record,
+        index,
+        term,
+        count,
+        position,
+        byteLength,
+        chain,
+        segmentIndex,
+      })
+      position += byteLength
+    }
   }
 
   #addMissing(

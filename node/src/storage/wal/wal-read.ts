@@ -3,14 +3,18 @@
 // neighbours, because an intact header that continues the chain still identifies its entry.
 
 import { outOfBounds } from '../../observe/invariants.ts'
+import { type Disk, DiskError, type DiskFile } from '../disk/disk.ts'
 import { readBytesSync } from '../disk/read-bytes.ts'
+import { replicaFolder, segmentPath } from '../folder/layout.ts'
 import { nextChain, sameChain } from '../log/chain.ts'
 import type { HoleEvidence } from '../log/damage.ts'
 import { entryOf, verifyEntry, verifyPayload } from '../log/entry-format.ts'
 import { EntryScanner } from '../log/entry-scanner.ts'
-import type { LogEntry } from '../log/log-entry.ts'
-import { type Loss, missingEntry } from '../log/missing-entry.ts'
+import { type LogEntry, shardKey } from '../log/log-entry.ts'
+import { isMissing, type Loss, missingEntry } from '../log/missing-entry.ts'
 import { type DirectoryRecord, RecordKind } from '../log-files/wal-format.ts'
+import { mayBeDamage } from '../shard-log/read-damage.ts'
+import { inSegment } from '../shard-log/tail.ts'
 import type { ScannedFile, WalRecord } from './wal-scan.ts'
 
 /** A WAL batch whose directory could be read, either from the batch itself or from the copy in the next batch. */
@@ -45,13 +49,66 @@ function readOnce(batch: KnownBatch, evidence: HoleEvidence): WalRecord[] {
   const payload = bytes.subarray(0, readBytesSync(file.file, bytes, payloadPosition))
   return batch.records.map((record) => {
     if (record.kind === RecordKind.append) {
-      return new RunReader(record, batch, evidence).read(payload)
+      const run = payload.subarray(record.position, record.position + record.byteLength)
+      const place = { evidence, fileNumber: file.number, from: payloadPosition + record.position }
+      // Copy a part of a batch, so that a few entries that are still needed do not keep the whole batch in memory.
+      return new RunReader(record, place).read(
+        run.byteLength < payload.byteLength ? run.slice() : run,
+      )
     }
     if (record.kind === RecordKind.missing) {
       return missingAgain(record, file.number, payloadPosition)
     }
     return { record, fileNumber: file.number, entries: [], positions: [] }
   })
+}
+
+/**
+ * Reads the entries of a reference from their segment file in the data directory `folder`. If all are at or below
+ * `settledIndex`, replay needs only their indexes, so it returns placeholders without reading anything.
+ */
+export function followReferenceSync(
+  disk: Disk,
+  folder: string,
+  { record, fileNumber }: WalRecord,
+  settledIndex: number,
+): WalRecord {
+  const inWal: Loss = { evidence: 'synced', fileNumber, from: 0, to: 0 }
+  if (record.index + record.count - 1 <= settledIndex)
+    return missingRun(record, inWal, record.index, record.chain)
+  const files = replicaFolder(folder, shardKey(record.shard), record.replicaId)
+  const file = segmentPath(files, record.segmentIndex)
+  const attempt = (): WalRecord =>
+    new RunReader(record, { ...inWal, from: record.position }).read(
+      referencedBytes(disk, file, record),
+    )
+  const first = attempt()
+  const read = isWhole([first]) ? first : attempt()
+  // The entries of one hole must go on sharing their `Loss`.
+  const losses = new Map<Loss, Loss>()
+  const entries = read.entries.map((entry) => {
+    if (!isMissing(entry)) return entry
+    const { from, to } = entry.loss
+    const loss = losses.get(entry.loss) ?? { ...inWal, referenced: { file, from, to } }
+    losses.set(entry.loss, loss)
+    return missingEntry(entry.index, entry.term, loss, entry.chain)
+  })
+  return { ...read, entries, positions: entries.map((entry) => (isMissing(entry) ? 0 : inSegment)) }
+}
+
+/** Returns the bytes of a reference. Those that are missing or unreadable are zeros. */
+function referencedBytes(disk: Disk, path: string, record: DirectoryRecord): Uint8Array {
+  const bytes = new Uint8Array(record.byteLength)
+  let file: DiskFile | undefined
+  try {
+    file = disk.openSync(path, 'read')
+    readBytesSync(file, bytes, record.position)
+  } catch (error) {
+    if (!(error instanceof DiskError && mayBeDamage(error))) throw error
+  } finally {
+    file?.close()
+  }
+  return bytes
 }
 
 /** Returns the records of a batch whose payload is lost, with all of their entries missing. */
@@ -95,26 +152,25 @@ function missingRun(
 /** Reads and verifies the consecutive log entries that one `DirectoryRecord` of a WAL batch describes. */
 class RunReader {
   readonly #record: DirectoryRecord
-  readonly #base: number
+  readonly #from: number
   readonly #evidence: HoleEvidence
   readonly #fileNumber: number
   readonly #entries: LogEntry[] = []
   readonly #positions: number[] = []
   #loss: Loss | undefined
 
-  constructor(record: DirectoryRecord, batch: KnownBatch, evidence: HoleEvidence) {
+  /** `from` is the position of the first entry in its file. */
+  constructor(record: DirectoryRecord, { evidence, fileNumber, from }: Omit<Loss, 'to'>) {
     this.#record = record
-    this.#base = batch.payloadPosition
+    this.#from = from
     this.#evidence = evidence
-    this.#fileNumber = batch.file.number
+    this.#fileNumber = fileNumber
   }
 
-  read(payload: Uint8Array): WalRecord {
+  read(run: Uint8Array): WalRecord {
     const record = this.#record
-    const scanner = new EntryScanner(this.#base + record.position)
-    const run = payload.subarray(record.position, record.position + record.byteLength)
-    // Copy a part of a batch, so that a few entries that are still needed do not keep the whole batch in memory.
-    scanner.feed(run.byteLength < payload.byteLength ? run.slice() : run)
+    const scanner = new EntryScanner(this.#from)
+    scanner.feed(run)
     while (this.#entries.length < record.count) {
       const scanned = scanner.next()
       if (scanned === undefined || scanned === 'damaged') break
@@ -166,9 +222,9 @@ class RunReader {
   }
 
   #restIsLost(position: number): void {
-    const { index, term, count, chain, byteLength, position: start } = this.#record
+    const { index, term, count, chain, byteLength } = this.#record
     const from = this.#loss?.from ?? position
-    const loss = this.#lossOf(from, this.#base + start + byteLength)
+    const loss = this.#lossOf(from, this.#from + byteLength)
     for (let each = this.#entries.length; each < count; each += 1) {
       const isLast = each === count - 1
       this.#push(missingEntry(index + each, term, loss, isLast ? chain : undefined), from)
@@ -181,7 +237,7 @@ class RunReader {
    */
   #allIsLost(): WalRecord {
     const record = this.#record
-    const from = this.#base + record.position
+    const from = this.#from
     this.#entries.length = 0
     const loss = this.#lossOf(from, from + record.byteLength)
     return missingRun(record, loss, record.index, record.chain)

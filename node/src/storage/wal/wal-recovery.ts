@@ -8,6 +8,7 @@ import type { Manifest } from '../folder/manifest.ts'
 import type { LogMark } from '../log/log-view.ts'
 import { type WalIdentity, walPath } from '../log-files/wal-file.ts'
 import { noPreviousBatch, type PreviousBatch, RecordKind } from '../log-files/wal-format.ts'
+import { followReferenceSync } from './wal-read.ts'
 import { ReplicaReplay } from './wal-replay.ts'
 import { type LostFile, type ScannedFile, scanWalFileSync, type WalRecord } from './wal-scan.ts'
 import { isScanned, type LastBatch, type LostPlace, readSequence } from './wal-sequence.ts'
@@ -74,9 +75,14 @@ export function recoverWalSync(
       for (const replica of replicas.values()) replica.lost(step.place)
       return
     }
-    for (const read of step.read) {
-      const name = replicaName(read.record)
+    for (const listed of step.read) {
+      const name = replicaName(listed.record)
       const replica = replicas.get(name)
+      const settledIndex = settled.get(name)?.settled.index ?? Number.POSITIVE_INFINITY
+      const read =
+        listed.record.kind === RecordKind.reference
+          ? followReferenceSync(disk, folder, listed, settledIndex)
+          : listed
       if (replica !== undefined && settles && read.record.kind === RecordKind.truncateAfter) {
         replica.endedAt(read.record.index, placeOf(folder, read))
       } else if (replica !== undefined) replica.play(read)

@@ -18,6 +18,8 @@ import type { LostPlace } from './wal-sequence.ts'
 export interface WalPlace {
   readonly fileNumber: number
   readonly position: number
+  /** The first index of the segment file that holds the entry, if `position` is `inSegment`. */
+  readonly segmentIndex: number
 }
 
 export interface ReplayedEntry {
@@ -114,6 +116,7 @@ export class ReplicaReplay {
     switch (record.kind) {
       case RecordKind.append:
       case RecordKind.missing:
+      case RecordKind.reference:
         if (this.#unknown === undefined) this.#append(read)
         return
       case RecordKind.truncateAfter:
@@ -213,7 +216,7 @@ export class ReplicaReplay {
       // A placeholder must never replace a readable entry.
       if (isMissing(entry) && known !== undefined && !isMissing(known)) continue
       const position = required(positions[number], 'each entry of a record has a position')
-      const place = { fileNumber, position }
+      const place = { fileNumber, position, segmentIndex: record.segmentIndex }
       const chained =
         isMissing(entry) && !isChainKnown(entry) && known !== undefined && isChainKnown(known)
           ? missingEntry(entry.index, entry.term, entry.loss, known.chain)

@@ -236,7 +236,7 @@ export interface WalRecord {
   readonly entries: readonly LogEntry[]
   /**
    * The position of each entry in the file. For an unreadable entry, it is the position at which
-   * the entry or its placeholder was written.
+   * the entry or its placeholder was written. For a readable entry of a reference, it is `inSegment`.
    */
   readonly positions: readonly number[]
 }

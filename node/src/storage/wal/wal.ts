@@ -13,7 +13,7 @@ import type { LogEntry } from '../log/log-entry.ts'
 import type { WalFile } from '../log-files/wal-file.ts'
 import { BatchKind, blockBytes, type PreviousBatch } from '../log-files/wal-format.ts'
 import type { ShardLogState } from '../shard-log/shard-log.ts'
-import type { TailRecord } from '../shard-log/tail.ts'
+import { inSegment, type TailRecord } from '../shard-log/tail.ts'
 import { WalBatch, type WalWork } from './wal-batch.ts'
 import { WalPool, type WalPoolOptions } from './wal-pool.ts'
 
@@ -234,8 +234,12 @@ export class WalActor implements Actor<WalMessage> {
     const base = file.position + directoryBytes
     this.#moves = []
     let each = 0
-    for (const { log, entries, copied } of works) {
+    for (const { log, entries, copied, stored } of works) {
       for (const entry of entries) {
+        if (stored !== undefined) {
+          log.recordOf(entry)?.place(file, inSegment)
+          continue
+        }
         const position = base + required(positions[each], 'the batch has placed each entry')
         each += 1
         const record = log.recordOf(entry)

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { playedThrough } from '../../storage/crash-model.ts'
+import { playedThrough, ways } from '../../storage/crash-model.ts'
 import type { Operation } from '../../storage/crash-replica.ts'
 
 const weighted: Record<Operation['kind'], number> = {
@@ -49,9 +49,11 @@ const runs = Number(process.env['STORAGE_RUNS'] ?? 200)
 
 // Guarantee 2.
 // Invariant 7.
-test(
-  'whatever happens between, a crash leaves everything that was promised and nothing else',
-  () => {
+test.each(ways)(
+  'whatever happens between, a crash leaves everything that was promised and nothing else, $way',
+  ({ appends }) => {
+    let appended = 0
+    let copied = 0
     let crashes = 0
     let startsCutOff = 0
     fc.assert(
@@ -60,7 +62,9 @@ test(
         fc.nat(1_000_000),
         fc.constantFrom(2, 3, 100),
         (operations, seed, copyForwardFiles) => {
-          const model = playedThrough(`model-${seed}`, operations, copyForwardFiles)
+          const model = playedThrough(`model-${seed}`, operations, copyForwardFiles, false, appends)
+          appended += model.reached.get('storage.appended') ?? 0
+          copied += model.reached.get('storage.appended-copied') ?? 0
           crashes += model.crashes
           startsCutOff += model.startsCutOff
         },
@@ -69,6 +73,7 @@ test(
     )
     expect(crashes).toBeGreaterThan(400)
     expect(startsCutOff).toBeGreaterThan(50)
+    expect([appended > runs, copied > runs / 4]).toEqual([appends, appends])
   },
   Math.max(60_000, runs * 300),
 )
@@ -76,9 +81,9 @@ test(
 /** More for a long search. */
 const rebuildRuns = Number(process.env['REBUILD_RUNS'] ?? 15)
 
-test(
-  'without both copies of the manifest a start finds all that was promised, or refuses',
-  () => {
+test.each(ways)(
+  'without both copies of the manifest a start finds all that was promised, or refuses, $way',
+  ({ appends }) => {
     let rebuilds = 0
     let refusals = 0
     fc.assert(
@@ -86,7 +91,7 @@ test(
         fc.array(operation, { maxLength: 60, size: 'max' }),
         fc.nat(1_000_000),
         (operations, seed) => {
-          const model = playedThrough(`rebuilt-${seed}`, operations, 3, true)
+          const model = playedThrough(`rebuilt-${seed}`, operations, 3, true, appends)
           rebuilds += model.rebuilds
           refusals += model.refusals
         },

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { playedThrough } from '../../storage/crash-model.ts'
+import { playedThrough, ways } from '../../storage/crash-model.ts'
 import type { Operation } from '../../storage/crash-replica.ts'
 import { operation } from '../../storage/damage-operations.ts'
 
@@ -12,9 +12,9 @@ const failedOnce: [Operation[], number, number][] = JSON.parse(
 /** More for a long search. */
 const runs = Number(process.env['RUNS'] ?? 150)
 
-test(
-  'what was promised is readable and unchanged or reported as damaged, and repairs to what it was',
-  () => {
+test.each(ways)(
+  'what was promised is readable and unchanged or reported as damaged, and repairs to what it was, $way',
+  ({ appends }) => {
     const seen = {
       holes: 0,
       begun: 0,
@@ -31,7 +31,7 @@ test(
         fc.nat(1_000_000),
         fc.constantFrom(2, 100),
         (operations, seed, copyForwardFiles) => {
-          const model = playedThrough(`damage-${seed}`, operations, copyForwardFiles)
+          const model = playedThrough(`damage-${seed}`, operations, copyForwardFiles, false, appends)
           for (const name of Object.keys(seen) as (keyof typeof seen)[]) {
             seen[name] += model.seen[name]
           }
