@@ -142,3 +142,18 @@ test('an old log that a crash brings back while a snapshot is installed has its 
     expect(node.log().holes(), `${afterMs} ms`).toEqual([])
   }
 })
+
+test('entries that a start took from the older copy of a lost batch are found by the next start too', () => {
+  const node = new TestNode('older copy').open().run(50)
+  node.append([100], 1)
+  // Each start repeats the last batch, which no seal follows, in a new file.
+  node.crash('kill').open()
+  node.append([200], 1)
+  node.crash('kill').open().crash('kill')
+  node.disk.damage.apply({ kind: 'delete', path: walPath(node, 1) })
+  for (let start = 0; start < 3; start += 1) {
+    node.open()
+    expect([condition(node), node.log().holes(), node.log().lastIndex]).toEqual(['clean', [], 2])
+    node.crash('power')
+  }
+})

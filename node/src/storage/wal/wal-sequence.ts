@@ -73,7 +73,8 @@ export function readSequence(
   let last: LastBatch | undefined
   for (const [number, each] of counting.entries()) {
     const { kind, batchNumber } = each.batch.directory
-    for (const step of stepsBetween(files, counting[number - 1], each)) {
+    const known = withForgotten(files, each, replaced)
+    for (const step of stepsBetween(known, counting[number - 1], each)) {
       if (step.kind !== 'batch') take(step)
       else take({ ...step, read: complete(step.read, batchNumber - 1) })
     }
@@ -110,6 +111,21 @@ function countingBatches(files: readonly ScannedFile[]): {
   const known = counting.filter((each, position) => isKnownTo(counting[position + 1], each))
   const unknown = counting.filter((each, position) => !isKnownTo(counting[position + 1], each))
   return { counting: known, replaced: [...replaced, ...unknown] }
+}
+
+/**
+ * Adds the lost file of the batch before `next`, if the manifest no longer lists it but an older copy of that batch is
+ * left. An earlier start-up has then taken the entries from that copy, and this one must do the same.
+ */
+function withForgotten(
+  files: readonly FoundFile[],
+  { batch }: Counting,
+  replaced: readonly Counting[],
+): readonly FoundFile[] {
+  const { batchNumber, previous } = batch.directory
+  const older = replaced.find((each) => each.batch.directory.batchNumber === batchNumber - 1)
+  if (older === undefined || files.some(({ number }) => number === previous.fileNumber)) return files
+  return [...files, { number: previous.fileNumber, path: older.file.path, reason: 'it was lost earlier' }]
 }
 
 function isKnownTo(next: Counting | undefined, { batch }: Counting): boolean {
