@@ -1,6 +1,7 @@
 // The state of a replica in a running node: its log, its hard state, and the order of its pending
 // persist requests.
 import { QuorateError } from '@quorate/protocol'
+import { takeFirst } from '@quorate/protocol/private'
 import type { HardStateRecord } from './hard-state/hard-state-format.ts'
 import type { ShardKey } from './log/log-entry.ts'
 import type { ShardLogState } from './shard-log/shard-log.ts'
@@ -77,14 +78,14 @@ export class PersistOrder {
   settle(step: PersistStep): void {
     step.settled = true
     for (let first = this.#open[0]; first?.settled; first = this.#open[0]) {
-      this.#open.shift()
+      takeFirst(this.#open)
       first.done()
     }
   }
 
   #advance(): void {
     for (let first = this.#gate[0]; first?.hardStateDone; first = this.#gate[0]) {
-      this.#gate.shift()
+      takeFirst(this.#gate)
       first.enterWal()
     }
   }

@@ -169,7 +169,7 @@ function startSegments(
   spawner: Spawner,
   owner: PartsOwner,
 ): Pick<StorageParts, 'segments' | 'segmentActor' | 'appends' | 'appenders'> {
-  const { walActor, manifestActor } = writers
+  const { wal, walActor, manifestActor } = writers
   const workFailed = (error: unknown): void => owner.workFailed('segments', error)
   const segmentActor = new SegmentActor({
     ...writers,
@@ -184,6 +184,9 @@ function startSegments(
   const segments = spawner.spawn('segments', () => segmentActor, spawnOptions)
   const appenders = new AppendersActor(store.replicas, {
     ...writers,
+    toWal: (request) => {
+      if (walActor.enqueue(request)) wal.reply({ type: 'flush' })
+    },
     copyForward: owner.copyForward,
     segments,
     segmentActor,

@@ -17,7 +17,7 @@ const workloads = ['an idle second', 'a lone write', '1,000 writes', '1,000 drai
  * because any change of timing also changes the batches. Lower a bound when you lower its count.
  */
 const bounds = {
-  actorMessages: [180, 27, 170, 46],
+  actorMessages: [180, 24, 145, 41],
   turns: [110, 9.6, 50, 20],
   timers: [55, 4.2, 8.5, 4.4],
   frames: [91, 5.7, 26, 10],

@@ -5,8 +5,8 @@ import { expect, test } from 'vitest'
 import { manifestPaths, readManifestSync } from '../../src/storage/folder/manifest.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
 import { verifyStorage } from '../../src/storage/offline/verify.ts'
-import { stateAt } from './replica-check.ts'
 import { folder, makeRecords, metadata, TestNode } from './harness.ts'
+import { stateAt } from './replica-check.ts'
 
 const kib = 1024
 const large = 128 * kib
@@ -143,7 +143,10 @@ test('damage to referenced entries is reported in their segment file, and is rep
   node.disk.damage.apply({ kind: 'flip', path: firstSegment, at: sizeBytes - large / 2 })
   const [hole, ...others] = node.open().log().holes()
   // The WAL's last batch has no seal, but the entry was synced before it. It must not pass for a torn write.
-  expect([hole, others]).toMatchObject([{ file: firstSegment, firstIndex: 21, evidence: 'synced' }, []])
+  expect([hole, others]).toMatchObject([
+    { file: firstSegment, firstIndex: 21, evidence: 'synced' },
+    [],
+  ])
   node.wait<[Error?]>((done) => node.storage.repair(metadata, hole!, entries.slice(20), done))
   expectLog(node.run(100).crash('power').open(), entries)
 })

@@ -365,7 +365,9 @@ export function playedThrough(
   const probe = {
     reached: (branch: string) => void reached.set(branch, (reached.get(branch) ?? 0) + 1),
     provoke: (site: string) =>
-      appends && site.startsWith('storage.append') && random.integer(site, 4) < (site === 'storage.append-small' ? 3 : 1),
+      appends &&
+      site.startsWith('storage.append') &&
+      random.integer(site, 4) < (site === 'storage.append-small' ? 3 : 1),
   }
   const node = new TestNode(name, {
     probe,

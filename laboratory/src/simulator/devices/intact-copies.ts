@@ -330,7 +330,11 @@ interface Played {
 }
 
 /** `payload` holds the record's entries. For a reference, it is the whole segment file. */
-function play(replicas: Map<string, Played>, record: DirectoryRecord, payload: Uint8Array | undefined): void {
+function play(
+  replicas: Map<string, Played>,
+  record: DirectoryRecord,
+  payload: Uint8Array | undefined,
+): void {
   const name = replicaName(record)
   let played = replicas.get(name)
   if (played === undefined) {

@@ -145,7 +145,8 @@ export class SyncedEntries {
     }
     if (record.kind !== RecordKind.append && record.kind !== RecordKind.reference) return
     if (!record.copied) log.cutAfter(record.index - 1)
-    const payload = record.kind === RecordKind.append ? batch.subarray(record.position) : this.#referenced(record)
+    const payload =
+      record.kind === RecordKind.append ? batch.subarray(record.position) : this.#referenced(record)
     const view = viewOf(payload)
     let position = 0
     for (let count = 0; count < record.count && position < payload.byteLength; count += 1) {
@@ -165,7 +166,10 @@ export class SyncedEntries {
   #referenced({ shard, replicaId, segmentIndex, position }: DirectoryRecord): Uint8Array {
     const path = segmentPath(replicaFolder(this.#folder, shardKey(shard), replicaId), segmentIndex)
     const appends = this.#appends.get(path) ?? []
-    appends.splice(0, appends.findLastIndex((each) => each.position <= position))
+    appends.splice(
+      0,
+      appends.findLastIndex((each) => each.position <= position),
+    )
     const [append] = appends
     if (append === undefined || append.position > position) return new Uint8Array(0)
     return append.bytes.subarray(position - append.position)
@@ -207,7 +211,7 @@ export class SyncedEntries {
 /** Returns true if a write to a segment consists of whole entries and the index block of an append, which a move's does not. */
 function isAppend(position: number, bytes: Uint8Array): boolean {
   const view = viewOf(bytes)
-  for (let at = position === 0 ? blockBytes : 0; at + entryHeaderBytes <= bytes.byteLength; ) {
+  for (let at = position === 0 ? blockBytes : 0; at + entryHeaderBytes <= bytes.byteLength;) {
     const header = decodeEntryHeader(view, at)
     if (header === undefined) return false
     if (header.type === indexBlockType) return header.baseOffset >= 0

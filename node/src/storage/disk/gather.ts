@@ -2,6 +2,7 @@
 // into a slab, large ones are passed by reference, and the list is kept short enough for one system
 // call. The WAL (wal-batch.ts) and the segment writer use it.
 
+import { shortList } from '@quorate/protocol/private'
 import { required } from '../../observe/invariants.ts'
 
 /**
@@ -74,7 +75,7 @@ export class Gatherer {
   }
 
   reset(): void {
-    this.pieces = []
+    this.pieces = shortList()
     this.byteLength = 0
     this.#slabIndex = 0
     this.#slab = required(this.#slabs[0], 'a gatherer keeps its first slab')

@@ -29,7 +29,7 @@ export type AppendersMessage =
 export interface AppendersOptions
   extends Pick<
     AppenderOptions,
-    'disk' | 'identity' | 'settings' | 'wal' | 'manifest' | 'copyForward'
+    'disk' | 'identity' | 'settings' | 'wal' | 'toWal' | 'manifest' | 'copyForward'
   > {
   readonly segments: ActorRef<SegmentMessage>
   readonly segmentActor: SegmentActor
@@ -122,7 +122,7 @@ export class AppendersActor implements Actor<AppendersMessage> {
   submit(request: WalRequest): void {
     const { log } = request
     const appender = log.appendingFrom === undefined ? this.#begin(request) : this.#writing.get(log)
-    if (appender === undefined) this.#options.wal.reply({ type: 'append', request })
+    if (appender === undefined) this.#options.toWal(request)
     else appender.add(request)
   }
 

@@ -17,6 +17,7 @@ import { type UnlistedOptions, UnlistedWrites } from './unlisted-writes.ts'
 export interface AppenderOptions extends AppendedFileOptions, UnlistedOptions {
   /** Limits the number of appends in progress. */
   readonly gate: IoGate
+  readonly toWal: (request: WalRequest) => void
   readonly monotonicMs: () => number
   /** Returns true if entries of this size should be appended now, instead of being written to the WAL. */
   readonly isWorthAppending: (log: ShardLogState, bytes: number) => boolean
@@ -126,8 +127,7 @@ export class SegmentAppender {
   }
 
   #passOn(count: number): void {
-    for (const request of this.#queue.splice(0, count))
-      this.#options.wal.reply({ type: 'append', request })
+    for (const request of this.#queue.splice(0, count)) this.#options.toWal(request)
   }
 
   /** Returns the first waiting requests, as far as one write could append them. */
@@ -178,12 +178,12 @@ export class SegmentAppender {
 
   /** Passes the first waiting requests to the WAL as references. Their entries start at `from` in the file. */
   #refer(count: number, from: number): void {
-    const { wal, settings } = this.#options
+    const { toWal, settings } = this.#options
     settings.probe.reached('storage.appended')
     let position = from
     for (const request of this.#queue.splice(0, count)) {
       const stored = { segmentIndex: this.#file.segment.firstIndex, position }
-      wal.reply({ type: 'append', request: { ...request, stored } })
+      toWal({ ...request, stored })
       position += sizeOfEntries(request.entries)
     }
   }

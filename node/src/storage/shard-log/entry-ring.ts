@@ -76,7 +76,7 @@ export class EntryRing {
       this.#lendsFrom = this.#end + lapsWithoutLoans * this.sizeBytes
     }
     let offset = position % this.sizeBytes
-    writeEntryHeader(this.#buffer.subarray(offset, offset + entryHeaderBytes), entry)
+    writeEntryHeader(this.#buffer, entry, offset)
     offset += entryHeaderBytes
     for (const piece of entry.payload.pieces) {
       this.#buffer.set(piece, offset)

@@ -510,8 +510,9 @@ export class ShardLogState implements ShardLog {
 
   get cleanThrough(): number {
     // A lost checkpoint at the log start does not count, because all entries are still readable.
-    const first = this.damaged.all().find(({ where }) => where !== 'checkpoint')
-    return first === undefined ? Number.POSITIVE_INFINITY : first.firstIndex - 1
+    for (const hole of this.damaged.all())
+      if (hole.where !== 'checkpoint') return hole.firstIndex - 1
+    return Number.POSITIVE_INFINITY
   }
 
   checkpoints(): readonly number[] {

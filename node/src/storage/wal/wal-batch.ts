@@ -3,6 +3,7 @@
 // To keep allocation low, headers are written into a reused slab, and large payloads are passed by
 // reference. wal-format.ts has the layout.
 
+import { shortList } from '@quorate/protocol/private'
 import { outOfBounds, required } from '../../observe/invariants.ts'
 import { Gatherer } from '../disk/gather.ts'
 import { emptyChain } from '../log/chain.ts'
@@ -95,7 +96,7 @@ export class WalBatch {
   }
 
   reset(): void {
-    this.records = []
+    this.records = shortList()
     this.payloadBytes = 0
     this.#payload.reset()
   }
@@ -288,7 +289,8 @@ export class WalBatch {
     )
     const missing = blocksFor(this.payloadBytes) * blockBytes - this.payloadBytes
     const payload = this.#payload.finish()
-    const pieces: Uint8Array[] = [directory]
+    const pieces = shortList<Uint8Array>()
+    pieces.push(directory)
     for (const piece of payload) pieces.push(piece)
     if (missing > 0) pieces.push(padding.subarray(0, missing))
     return { pieces, crc }

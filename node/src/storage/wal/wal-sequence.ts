@@ -124,8 +124,12 @@ function withForgotten(
 ): readonly FoundFile[] {
   const { batchNumber, previous } = batch.directory
   const older = replaced.find((each) => each.batch.directory.batchNumber === batchNumber - 1)
-  if (older === undefined || files.some(({ number }) => number === previous.fileNumber)) return files
-  return [...files, { number: previous.fileNumber, path: older.file.path, reason: 'it was lost earlier' }]
+  if (older === undefined || files.some(({ number }) => number === previous.fileNumber))
+    return files
+  return [
+    ...files,
+    { number: previous.fileNumber, path: older.file.path, reason: 'it was lost earlier' },
+  ]
 }
 
 function isKnownTo(next: Counting | undefined, { batch }: Counting): boolean {

@@ -5,6 +5,7 @@
 // wal-batch.ts encodes the batches. On the write path, it comes after storage.ts.
 
 import type { Actor, ActorContext } from '@quorate/actors'
+import { shortList } from '@quorate/protocol/private'
 import { Histogram } from '../../observe/histogram.ts'
 import { required } from '../../observe/invariants.ts'
 import { RecentTimes } from '../../observe/recent-times.ts'
@@ -28,7 +29,6 @@ export interface WalRequest extends WalWork {
 }
 
 export type WalMessage =
-  | { readonly type: 'append'; readonly request: WalRequest }
   | { readonly type: 'flush' }
   | { readonly type: 'written'; readonly error: DiskError | undefined }
   | { readonly type: 'seal' }
@@ -128,10 +128,6 @@ export class WalActor implements Actor<WalMessage> {
   receive(message: WalMessage): void {
     if (this.#dead) return
     switch (message.type) {
-      case 'append':
-        this.#queue.push(message.request)
-        this.#askFlush()
-        return
       case 'flush':
         if (this.#options.settings.probe.provoke('storage.wal-flush-later')) {
           this.#context.self.reply(message)
@@ -163,11 +159,16 @@ export class WalActor implements Actor<WalMessage> {
     }
   }
 
-  /** Schedules a flush after all ready actors have run, so that their entries join the batch. */
-  #askFlush(): void {
-    if (this.#busy || this.#flushAsked) return
+  /**
+   * Queues a request, and may be called from outside the actor. Returns true if the caller must send a `flush` message.
+   * The actors that are ready run before that message, so their entries join the batch.
+   */
+  enqueue(request: WalRequest): boolean {
+    if (this.#dead) return false
+    this.#queue.push(request)
+    if (this.#busy || this.#flushAsked) return false
     this.#flushAsked = true
-    this.#context.self.reply({ type: 'flush' })
+    return true
   }
 
   #flush(): void {
@@ -214,7 +215,7 @@ export class WalActor implements Actor<WalMessage> {
 
   #gather(): void {
     const { probe } = this.#options.settings
-    const positions: number[] = []
+    const positions = shortList<number>()
     let taken = 0
     for (const request of this.#queue) {
       if (!this.#fits(request)) break
@@ -222,7 +223,8 @@ export class WalActor implements Actor<WalMessage> {
       taken += 1
       if (probe.provoke('storage.wal-batch-small')) break
     }
-    const works = this.#queue.splice(0, taken)
+    const works = taken < this.#queue.length ? this.#queue.splice(0, taken) : this.#queue
+    if (works === this.#queue) this.#queue = shortList()
     this.#writing = works
     this.#place(works, positions)
   }

@@ -31,7 +31,13 @@ test.each(ways)(
         fc.nat(1_000_000),
         fc.constantFrom(2, 100),
         (operations, seed, copyForwardFiles) => {
-          const model = playedThrough(`damage-${seed}`, operations, copyForwardFiles, false, appends)
+          const model = playedThrough(
+            `damage-${seed}`,
+            operations,
+            copyForwardFiles,
+            false,
+            appends,
+          )
           for (const name of Object.keys(seen) as (keyof typeof seen)[]) {
             seen[name] += model.seen[name]
           }
