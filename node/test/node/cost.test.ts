@@ -136,8 +136,9 @@ function runWorkloads(): Counts[] {
   // The nodes finish the work that follows their start.
   cluster.pass(15_000)
   const read = startCounting(cluster)
-  const measure = (units: number, run: () => void): Counts => {
+  const measure = (units: number, run: () => void, warmUp = (): void => {}): Counts => {
     cluster.pass(2000)
+    warmUp()
     const before = read()
     run()
     const counts = read()
@@ -152,13 +153,18 @@ function runWorkloads(): Counts[] {
         cluster.pass(5)
       }
     }),
-    measure(20, () => {
-      send(20_000, 2000)
-      // Followers and segment files finish their work after the last acknowledgement.
-      cluster.pass(200)
-    }),
-    measure(20.5, () => {
-      drain(cluster, core, 20_500)
+    measure(
+      20,
+      () => {
+        send(20_000, 2000)
+        // Followers and segment files finish their work after the last acknowledgement.
+        cluster.pass(200)
+      },
+      // A partition writes its first 2 MiB twice, until it counts as busy.
+      () => send(16_000, 2000),
+    ),
+    measure(36.5, () => {
+      drain(cluster, core, 36_500)
       cluster.pass(200)
     }),
   ]

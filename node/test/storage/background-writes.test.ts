@@ -3,6 +3,7 @@
 import { SimulatedContent } from '@quorate/laboratory/simulator/devices/simulated-content'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { DiskFile } from '../../src/storage/disk/disk.ts'
+import { readManifestSync } from '../../src/storage/folder/manifest.ts'
 import { ManifestActor } from '../../src/storage/folder/manifest-store.ts'
 import { chainText } from '../../src/storage/log/entry-format.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
@@ -12,7 +13,7 @@ import {
   movePieceBytesMax,
 } from '../../src/storage/segments/move-pacer.ts'
 import { SegmentMove } from '../../src/storage/segments/segment-move.ts'
-import { smallOptions, TestNode } from './harness.ts'
+import { folder, smallOptions, TestNode } from './harness.ts'
 
 const kib = 1024
 const mib = 1024 * kib
@@ -52,7 +53,22 @@ test('a spare WAL file is synced in steps while it is filled', () => {
   const node = new TestNode('fill', roomy).open()
   const syncs = watchSyncs()
   node.run(100)
-  expect(Math.max(...syncs)).toBe(2 * mib)
+  expect(Math.max(...syncs)).toBe(512 * kib)
+})
+
+test('the filling of a spare WAL file pauses while records arrive slowly, and not on an idle node', () => {
+  const [idleMs, busyMs] = [0, 100].map((count) => {
+    const node = new TestNode('fill-paced', roomy).open()
+    const isReady = () =>
+      readManifestSync(node.disk.syncedView(), folder)!.manifest.walFiles.length > 1
+    for (let sent = 0; !isReady(); sent += 1) {
+      if (sent < count) node.append([100], 1)
+      node.run(5)
+    }
+    return node.simulation.nowMs
+  })
+  expect(idleMs).toBeLessThan(100)
+  expect(busyMs).toBeGreaterThan(250)
 })
 
 test('an entry that exceeds the size of WAL files gets a larger file, and survives a power cut', () => {
@@ -77,6 +93,14 @@ describe('entries move before their WAL file is full', () => {
     commit(node, 1)
     expect(moved(node.run(1000))).toBe(18)
     expect(node.storage.metrics().walFiles).toBe(1)
+  })
+
+  test('at different sizes on different replicas, so that their moves do not coincide', () => {
+    const node = new TestNode('staggered', roomy).open()
+    node.create(5, 8)
+    commit(node, 18)
+    node.log('5-0').commit(node.append(new Array(18).fill(120 * kib), 1, '5-0').length)
+    expect(moved(node.run(2000))).toBe(18)
   })
 
   test('only if they are much larger than the manifest, which each move rewrites', () => {
@@ -136,7 +160,7 @@ describe('a large move', () => {
     const syncs = watchSyncs()
     const entries = commit(node, count, size)
     expect(moved(node.run(200))).toBe(0)
-    expect(moved(node.run(100))).toBe(count)
+    expect(moved(node.run(400))).toBe(count)
     expect(Math.max(...syncs)).toBeLessThanOrEqual(movePieceBytes)
     expect(hashes(node.crash('power').open().readAll())).toEqual(hashes(entries))
   })
@@ -150,7 +174,8 @@ describe('a large move', () => {
     })
     commit(node, 20)
     node.run(1000)
-    expect(ends).toEqual([0, 0, 0, 0])
+    expect(ends.length).toBeGreaterThan(10)
+    expect(new Set(ends)).toEqual(new Set([0]))
   })
 
   test('keeps up with a busy WAL', () => {
@@ -168,7 +193,7 @@ describe('a large move', () => {
       isUrgent: () => false,
       runAfter: (_delayMs, run) => run(),
     })
-    const sizes = [8 * kib, 256 * kib, 4 * mib, 0].map((bytes) => {
+    const sizes = [8 * kib, 512 * kib, 4 * mib, 0].map((bytes) => {
       const written = pacer.beginWrite(pacer.pieceBytes)
       walBytes += bytes
       written(() => {})
@@ -234,7 +259,7 @@ describe('the moves of many logs', () => {
     }
     expect(counts).toEqual([5, 10, 14, 19])
     const hashesBefore = hashes(node.readAll(last))
-    expect(moved(node.run(1000))).toBe(24)
+    expect(moved(node.run(2000))).toBe(24)
     expect(hashes(node.crash('power').open().readAll(last))).toEqual(hashesBefore)
   })
 

@@ -23,7 +23,6 @@ import { SegmentIndexer } from '../log-files/segment-indexer.ts'
 import type { WalIdentity } from '../log-files/wal-file.ts'
 import { blockBytes } from '../log-files/wal-format.ts'
 import type { ShardLogState } from '../shard-log/shard-log.ts'
-import { movePieceBytes } from './move-pacer.ts'
 
 export interface AppendedFileOptions {
   readonly disk: Disk
@@ -55,6 +54,8 @@ type Written = (result: AppendedWrite | Error) => void
  * Start-up therefore reads about as few blocks as for a segment that moves have written.
  */
 const repeatedRowsMax = 16
+/** How much a write may decompress for its index before the event loop gets a turn. */
+const inflatedStepBytes = 1024 * 1024
 
 export class AppendedFile {
   readonly segment: Segment
@@ -158,7 +159,7 @@ export class AppendedFile {
     done: (error?: Error) => void,
   ): void {
     const gatherer = this.#gatherer
-    const pauseAtBytes = this.#timestamps.inflatedBytes + movePieceBytes
+    const pauseAtBytes = this.#timestamps.inflatedBytes + inflatedStepBytes
     let at = from
     try {
       mayFail(this.#options.settings.probe, 'segments')

@@ -16,13 +16,15 @@ export interface MovePacerOptions {
 }
 
 /** The size of one write under light load. A write of the WAL may have to wait until the disk has stored this much. */
-export const movePieceBytes: number = 512 * 1024
+export const movePieceBytes: number = 128 * 1024
 /** The size of one write under heavy load. */
 export const movePieceBytesMax: number = 2 * 1024 * 1024
 /** How many bytes a move writes at once for each byte that the WAL wrote during one of the move's waits. */
-const piecePerWalByte = 4
-/** The longest pause after a write. It lets one move write about 10 MiB per second on an idle node. */
-const pauseMaxMs = 50
+const piecePerWalByte = 2
+/** The longest pause after a write. It lets one move write about 6 MiB per second on an idle node. */
+const pauseMaxMs = 20
+/** The longest time between the starts of two moves of a job. */
+const stepMsMax = 50
 /** The interval at which a paused move checks whether it must continue. */
 const checkEveryMs = 10
 /** The moves of one job must all have started when the WAL has written this fraction of a file, or after this time. */
@@ -59,13 +61,13 @@ export class MovePacer {
 
   /**
    * Registers the start of a job with `moveCount` moves, and returns a function that runs `start` when the next move is
-   * due. The move after that is due once the WAL has written another `bytes` bytes, or after `pauseMaxMs`. If all moves
+   * due. The move after that is due once the WAL has written another `bytes` bytes, or after `stepMsMax`. If all moves
    * ran at once, each write of the WAL would wait behind their fsyncs for as long as the job lasts.
    */
   beginJob(moveCount: number, walFileBytes: number): (bytes: number, start: () => void) => void {
     const { walBytes, monotonicMs, runAfter } = this.#options
     const stepBytesMax = (jobSpanMax.walFileShare * walFileBytes) / moveCount
-    const stepMs = Math.min(pauseMaxMs, jobSpanMax.ms / moveCount)
+    const stepMs = Math.min(stepMsMax, jobSpanMax.ms / moveCount)
     let next = { bytes: walBytes(), ms: monotonicMs() }
     return (bytes, start) => {
       const due = next

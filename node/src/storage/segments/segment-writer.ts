@@ -141,8 +141,9 @@ export class SegmentActor implements Actor<SegmentMessage> {
    * Returns true if the log has enough entries to move before their WAL file is full. They are then usually still
    * cached, so they need not be read from the WAL, and little work is left when a burst of records ends.
    */
-  movesEarly({ tailBytes }: ShardLogState): boolean {
-    if (tailBytes < earlyMoveBytes) return false
+  movesEarly({ tailBytes, replicaId }: ShardLogState): boolean {
+    // The size differs between replicas. Otherwise all replicas of an evenly loaded topic would move at the same moment.
+    if (tailBytes < earlyMoveBytes * (1 + ((replicaId - 1) % 8) / 16)) return false
     return tailBytes >= earlyMovePerManifest * this.#options.manifestBytes()
   }
 

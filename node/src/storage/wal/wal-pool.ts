@@ -29,6 +29,8 @@ export interface WalPoolOptions {
   readonly remover: Remover
   /** Schedules a function to run asynchronously inside the WAL actor. */
   readonly continueWith: (run: () => void) => void
+  /** Runs a function inside the WAL actor after a delay. */
+  readonly continueAfter: (delayMs: number, run: () => void) => void
   readonly retryLater: (delayMs: number) => void
   /** Called when a spare file is ready. */
   readonly ready: () => void
@@ -52,8 +54,10 @@ const zeros = new Uint8Array(fillPieceBytes)
  * The number of bytes after which a file that is being filled is synced. One fsync of the whole file would delay the
  * WAL's writes until the disk had stored all of it.
  */
-const fillSyncBytes = 8 * fillPieceBytes
-const hurriedFillBytes = 4 * fillSyncBytes
+const fillSyncBytes = 2 * fillPieceBytes
+/** The pause after each of those fsyncs while the WAL is written slowly. */
+const fillPauseMs = 30
+const hurriedFillBytes = 32 * fillPieceBytes
 const hurriedFill = new Array<Uint8Array>(hurriedFillBytes / fillPieceBytes).fill(zeros)
 /** The maximum number of unneeded WAL files that are kept for reuse. Any others are deleted. */
 const recycledMax = 2
@@ -73,6 +77,8 @@ export class WalPool {
   #nextNumber: number
   /** The size that the next spare needs for a waiting write, which may exceed the configured size. */
   #neededBytes = 0
+  /** The position in the current file at the last call of `#pausesAt`. */
+  #seenPosition = blockBytes
 
   constructor(used: WalFile[], nextNumber: number, options: WalPoolOptions) {
     this.#used = used
@@ -255,11 +261,26 @@ export class WalPool {
       if (error === undefined) this.#fill(spare, path, file, end)
       else this.#preparationFailed(error, path, file)
     }
+    const afterSync = (error: DiskError | undefined): void => {
+      if (error !== undefined || !this.#pausesAt(end)) next(error)
+      else this.#options.continueAfter(fillPauseMs, () => next(undefined))
+    }
     file.write(pieces, position, (error) => {
       const endsStep = (end - blockBytes) % fillSyncBytes === 0
-      if (error === undefined && this.#hasTime && endsStep) file.sync(next)
+      if (error === undefined && this.#hasTime && endsStep) file.sync(afterSync)
       else next(error)
     })
+  }
+
+  /**
+   * Returns true if the filling should pause at this position, so that it does not delay new records. It pauses only if
+   * some have just been written, and only while it can still finish before a quarter of the current file is used.
+   */
+  #pausesAt(filledBytes: number): boolean {
+    const { position } = this.current
+    const isInUse = position !== this.#seenPosition
+    this.#seenPosition = position
+    return isInUse && filledBytes > 4 * position - fillSyncBytes && !this.#options.isStopping()
   }
 
   /** False once the current file is half full. The spare is then needed soon, and waiting for fsyncs could stall the WAL. */

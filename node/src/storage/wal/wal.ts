@@ -51,7 +51,8 @@ export interface WalStart {
   readonly sealed: boolean
 }
 
-export interface WalOptions extends Omit<WalPoolOptions, 'continueWith' | 'retryLater' | 'ready'> {
+export interface WalOptions
+  extends Omit<WalPoolOptions, 'continueWith' | 'continueAfter' | 'retryLater' | 'ready'> {
   /** Called after the WAL has switched from a full file to the next one. */
   readonly fileFilled: () => void
 }
@@ -109,6 +110,8 @@ export class WalActor implements Actor<WalMessage> {
     this.#files = new WalPool(start.files, start.nextFileNumber, {
       ...options,
       continueWith: (run) => this.#context.self.reply({ type: 'continue', run }),
+      continueAfter: (delayMs, run) =>
+        this.#context.setTimer('fill', delayMs, { type: 'continue', run }),
       retryLater: (delayMs) => this.#context.setTimer('retry', delayMs, { type: 'retry' }),
       ready: () => this.#flush(),
       failed: (error) => this.#fail(error),
