@@ -187,6 +187,7 @@ function startSegments(
     toWal: (request) => {
       if (walActor.enqueue(request)) wal.reply({ type: 'flush' })
     },
+    walFiles: walActor.files,
     copyForward: owner.copyForward,
     segments,
     segmentActor,

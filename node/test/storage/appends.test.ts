@@ -1,7 +1,7 @@
 // The large writes of a busy log go straight to its segment. These tests use the real thresholds. The properties in
 // full/storage force appends of every size, with crashes and damage at any point.
 
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { manifestPaths, readManifestSync } from '../../src/storage/folder/manifest.ts'
 import type { LogEntry } from '../../src/storage/log/log-entry.ts'
 import { verifyStorage } from '../../src/storage/offline/verify.ts'
@@ -174,6 +174,43 @@ test('an append that hangs counts as a stalled disk', () => {
   const log = node.run(50).log()
   const entries = makeRecords(log.pointAt(log.lastIndex)!, log.endOffset, [large], 1)
   expect(node.storage.metrics().walOutstandingSinceMs).toBeUndefined()
+  const file = Object.getPrototypeOf([...node.disk.open.keys()][0])
+  const hanging = vi.spyOn(file, 'writeDurable').mockImplementationOnce(() => {})
+  onTestFinished(() => hanging.mockRestore())
   node.storage.persist(metadata, { entries }, () => {})
-  expect(node.storage.metrics().walOutstandingSinceMs).toBeDefined()
+  expect(node.run(3000).storage.metrics().walOutstandingSinceMs).toBeDefined()
+  expect(hanging.mock.contexts).toMatchObject([{ path: firstSegment }])
+})
+
+test('a log that has calmed down writes to the WAL again', () => {
+  const [node] = busyNode('calm')
+  const walBytes = times(20, 70 * kib).map((size) =>
+    walBytesOf(node.run(500), () => send(node, [size])),
+  )
+  expect([walBytes[0]! < 70 * kib, walBytes.at(-1)! > 70 * kib]).toEqual([true, true])
+})
+
+test('after a crash, a full disk keeps neither small writes nor a clean stop waiting', () => {
+  const [node, entries] = busyNode('full')
+  node.crash('power')
+  // The first start uses up the spare WAL file, and the second has room only for a small one.
+  node.open().crash('kill')
+  node.disk.capacityBytes = node.disk.usedBytes() + 1024 * kib
+  entries.push(...node.open().run(1500).append([100], 1))
+  node.wait((done) => node.storage.close(done))
+  node.crash('power').disk.capacityBytes = Number.POSITIVE_INFINITY
+  expect(node.disk.process().existsSync(firstSegment)).toBe(true)
+  expectLog(node.open().run(1500), entries)
+})
+
+test('a rebuilt manifest does not hide entries whose last index block could not be written', () => {
+  const [node] = busyNode('unconfirmed')
+  node.create(5, 2)
+  node.disk.fail({ operation: 'write', path: /0-0.1\/seg-/, code: 'ENOSPC', times: 1 })
+  node.run(2500)
+  for (let round = 1; round <= 300; round += 1)
+    node.log('5-0').commit(node.append([32 * kib], 1, '5-0')[0]!.index)
+  const disk = node.run(15_000).crash('power').disk.process()
+  for (const path of manifestPaths(folder)) disk.removeSync(path)
+  expect(node.open().opened.shards.get(metadata)?.condition).toBe('unknown-tail')
 })

@@ -34,6 +34,8 @@ export class CrashModel {
   losesManifest = false
   /** How often storage has reached each of its probes. */
   reached: ReadonlyMap<string, number> = new Map()
+  /** Most writes go straight to their segments. */
+  appends = false
   rebuilds = 0
   refusals = 0
   #rebuilt = false
@@ -260,7 +262,7 @@ export class CrashModel {
         continue
       }
       replica.creation = 'done'
-      checkReplica(this.node, replica, this.#damaged, this.seen, this.#rebuilt)
+      checkReplica(this.node, replica, this.#damaged, this.seen, this.#rebuilt, this.appends)
     }
     for (const { shard, replicaId } of shards.values()) {
       const key = `${shard.topicId}-${shard.partition}`
@@ -380,6 +382,7 @@ export function playedThrough(
   const model = new CrashModel(node)
   model.losesManifest = losesManifest
   model.reached = reached
+  model.appends = appends
   for (const each of operations) model.play(each)
   model.crash('power')
   node.run(100)

@@ -45,6 +45,7 @@ export function checkReplica(
   damaged: boolean,
   seen: Seen,
   rebuilt = false,
+  hasAppended = false,
 ): void {
   const found = node.storage.shards.get(replica.key)!
   const log = node.log(replica.key)
@@ -57,8 +58,10 @@ export function checkReplica(
   if (log.start.index < replica.promisedStart && !isTailUnknown && !rebuilt) {
     throw new Error(`${replica.key}: start ${log.start.index}, promised ${replica.promisedStart}`)
   }
-  if (isTailUnknown && !damaged) throw new Error(`${replica.key}: its tail is unknown`)
-  let entries = isTailUnknown ? anyVersion(replica, log) : promisedVersion(replica, log)
+  // Without a manifest, an append that never reached the WAL looks like one that was listed. Nothing is lost then.
+  const mayDoubt = damaged || (rebuilt && hasAppended)
+  if (isTailUnknown && !mayDoubt) throw new Error(`${replica.key}: its tail is unknown`)
+  let entries = isTailUnknown && damaged ? anyVersion(replica, log) : promisedVersion(replica, log)
   readWithHoles(node, replica, log, entries)
   checkCheckpoints(node, replica, log, damaged)
   const limit = seen.holes + seen.checkpointsLost + 200

@@ -184,10 +184,10 @@ export class PartitionMachine {
   get rolls(): readonly RollPoint[] {
     return this.#log.rolls
   }
-  /** End of the last closed segment. */
   get segmentRoomBytes(): number {
     return this.#log.segmentRoomBytes
   }
+  /** End of the last closed segment. */
   get lastRoll(): RollPoint {
     return this.#log.lastRoll
   }

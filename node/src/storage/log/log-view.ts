@@ -138,7 +138,7 @@ export interface ShardLog {
   roll(index: number): void
   /**
    * Says that the open segment will probably end once entries with `roomBytes` of payload follow `appliedIndex`. Storage
-   * then appends no later entries to that segment's file. A wrong guess only costs some extra writes.
+   * then appends no later entries to that segment's file. A wrong guess costs some extra writes and one small segment.
    */
   expectRoll(appliedIndex: number, roomBytes: number): void
   /** Returns the first index from `index` on at which a segment ends, or undefined if that segment is still open. */

@@ -149,7 +149,7 @@ function shardOf(
     const file = disk.openSync(segmentPath(path, firstIndex), mode)
     try {
       const segment = segmentOf(file, firstIndex, identity, { shard, replicaId })
-      isWhole = segment?.ends.at(-1)?.sizeBytes === file.sizeSync()
+      isWhole = segment !== undefined && isComplete(segment)
       if (segment === undefined) continue
       found.push(segment)
       // Sync the file, because a killed process may have left its writes only in the page cache.
@@ -169,6 +169,16 @@ function shardOf(
   if (first === undefined) return { shard: undefined, isWhole }
   const states = kept.map(({ state }) => state)
   return { shard: { shard, replicaId, start: first.previous, segments: states }, isWhole }
+}
+
+/**
+ * Returns true if the file is readable to its end, and it is known which of its entries are committed. An appender's
+ * last index block says so, and has no entries of its own unless they are committed.
+ */
+function isComplete({ ends, sizeBytes, committedIndex }: FoundSegment): boolean {
+  const end = ends.at(-1)
+  if (end?.sizeBytes !== sizeBytes) return false
+  return end.last.index <= committedIndex || end.last.index === ends.at(-2)?.last.index
 }
 
 function segmentOf(

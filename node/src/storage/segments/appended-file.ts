@@ -2,7 +2,7 @@
 // is synced, so the segment can later grow to the end of any write without touching the file again.
 
 import { asError, mayFail } from '../../observe/background-work.ts'
-import { outOfBounds, required } from '../../observe/invariants.ts'
+import { required } from '../../observe/invariants.ts'
 import type { Disk, DiskFile } from '../disk/disk.ts'
 import { Gatherer } from '../disk/gather.ts'
 import { create } from '../disk/replace-file.ts'
@@ -11,7 +11,7 @@ import type { StorageSettings } from '../folder/options.ts'
 import { entryHeaderBytes, writeEntryHeader } from '../log/entry-format.ts'
 import type { LogEntry } from '../log/log-entry.ts'
 import type { LogMark } from '../log/log-view.ts'
-import { noTimestamp, TimestampReader } from '../log/record-timestamps.ts'
+import { noTimestamp } from '../log/record-timestamps.ts'
 import type { Segment } from '../log-files/segment.ts'
 import {
   encodeIndexBlock,
@@ -30,8 +30,6 @@ export interface AppendedFileOptions {
   readonly settings: StorageSettings
   /** Schedules a function to run asynchronously inside the appenders' actor. */
   readonly continueWith: (run: () => void) => void
-  /** Works like `continueWith`, but lets the event loop have a turn first. */
-  readonly nextTurn: (run: () => void) => void
 }
 
 /** A write that is synced. */
@@ -54,8 +52,6 @@ type Written = (result: AppendedWrite | Error) => void
  * Start-up therefore reads about as few blocks as for a segment that moves have written.
  */
 const repeatedRowsMax = 16
-/** How much a write may decompress for its index before the event loop gets a turn. */
-const inflatedStepBytes = 1024 * 1024
 
 export class AppendedFile {
   readonly segment: Segment
@@ -66,7 +62,6 @@ export class AppendedFile {
   readonly #log: ShardLogState
   readonly #options: AppendedFileOptions
   readonly #gatherer = new Gatherer(blockBytes)
-  readonly #timestamps = new TimestampReader()
   #file: DiskFile | undefined
   #lastRowPosition: number
   /** The position of the index block to which the next one links. */
@@ -91,35 +86,22 @@ export class AppendedFile {
    * up to `committedIndex`. No write may be in progress, and none may follow one that has failed.
    */
   write(entries: readonly LogEntry[], committedIndex: number, done: Written): void {
-    const { identity, settings } = this.#options
-    const { shard, replicaId } = this.#log
-    const { previous } = this.segment
-    this.#gatherer.reset()
-    if (this.position === 0)
-      this.#gatherer.add(encodeSegmentHeader({ identity, shard, replicaId, previous }))
-    const position = this.position + this.#gatherer.byteLength
-    const indexer = new SegmentIndexer(
-      settings.indexIntervalBytes,
-      this.#lastRowPosition,
-      this.#timestamps,
-    )
-    const store = (file: DiskFile): void => {
-      const state = this.#addIndexBlock(indexer, committedIndex)
-      const run = { rows: indexer.rows, maxTimestampsMs: indexer.maxTimestampsMs }
-      const bytes = state.indexPosition - position
+    this.#open((file) => {
+      if (file instanceof Error) {
+        done(file)
+        return
+      }
+      const write = this.#encode(entries, committedIndex)
+      if (write instanceof Error) {
+        done(write)
+        return
+      }
       file.bypassCache?.(this.#log.servesReads ? 0 : Number.POSITIVE_INFINITY)
       file.writeDurable(this.#gatherer.finish(), this.position, (error) => {
         this.#gatherer.reset()
-        this.position = state.sizeBytes
-        this.#options.continueWith(() =>
-          done(error ?? { state, run, position, entries: entries.length, bytes }),
-        )
+        this.position = write.state.sizeBytes
+        this.#options.continueWith(() => done(error ?? write))
       })
-    }
-    this.#open((file) => {
-      if (file instanceof Error) done(file)
-      else
-        this.#add(entries, 0, indexer, (error) => (error === undefined ? store(file) : done(error)))
     })
   }
 
@@ -151,30 +133,35 @@ export class AppendedFile {
     else disk.open(this.segment.path, 'write', opened)
   }
 
-  /** Adds the entries from `from` on to the write. Indexing decompresses their batches, so it may pause in between. */
-  #add(
-    entries: readonly LogEntry[],
-    from: number,
-    indexer: SegmentIndexer,
-    done: (error?: Error) => void,
-  ): void {
+  /** Gathers the bytes of a write. An exception is returned, so that the entries can still go to the WAL. */
+  #encode(entries: readonly LogEntry[], committedIndex: number): AppendedWrite | Error {
+    const { identity, settings } = this.#options
+    const { shard, replicaId } = this.#log
+    const { previous } = this.segment
     const gatherer = this.#gatherer
-    const pauseAtBytes = this.#timestamps.inflatedBytes + inflatedStepBytes
-    let at = from
     try {
-      mayFail(this.#options.settings.probe, 'segments')
-      for (; at < entries.length && this.#timestamps.inflatedBytes < pauseAtBytes; at += 1) {
-        const entry = entries[at] ?? outOfBounds()
+      mayFail(settings.probe, 'segments')
+      if (this.position === 0)
+        gatherer.add(encodeSegmentHeader({ identity, shard, replicaId, previous }))
+      const position = this.position + gatherer.byteLength
+      const indexer = new SegmentIndexer(settings.indexIntervalBytes, this.#lastRowPosition)
+      for (const entry of entries) {
         this.last = indexer.add(entry, this.last, this.position + gatherer.byteLength)
         writeEntryHeader(gatherer.reserve(entryHeaderBytes), entry)
         for (const piece of entry.payload.pieces) gatherer.add(piece)
       }
+      const state = this.#addIndexBlock(indexer, committedIndex)
+      const run = { rows: indexer.rows, maxTimestampsMs: indexer.maxTimestampsMs }
+      return {
+        state,
+        run,
+        position,
+        entries: entries.length,
+        bytes: state.indexPosition - position,
+      }
     } catch (error) {
-      done(asError(error))
-      return
+      return asError(error)
     }
-    if (at === entries.length) done()
-    else this.#options.nextTurn(() => this.#add(entries, at, indexer, done))
   }
 
   /** Ends the write with an index block, and returns the state of the segment after it. */

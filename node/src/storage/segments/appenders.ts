@@ -10,16 +10,12 @@ import { segmentPath } from '../folder/layout.ts'
 import { emptySegment } from '../log-files/segment.ts'
 import type { ShardLogState } from '../shard-log/shard-log.ts'
 import type { WalRequest } from '../wal/wal.ts'
+import type { WalPool } from '../wal/wal-pool.ts'
+import { catchUpEntries, isAppendable, sizeOfEntries } from './appendable.ts'
 import { withMoved } from './manifest-changes.ts'
-import {
-  type AppenderOptions,
-  catchUpEntries,
-  copyReferenced,
-  isAppendable,
-  SegmentAppender,
-  sizeOfEntries,
-} from './segment-appender.ts'
+import { type AppenderOptions, copyReferenced, SegmentAppender } from './segment-appender.ts'
 import type { SegmentActor, SegmentMessage } from './segment-writer.ts'
+import { listSegments } from './unlisted-writes.ts'
 
 export type AppendersMessage =
   | { readonly type: 'continue'; readonly run: () => void }
@@ -33,6 +29,7 @@ export interface AppendersOptions
   > {
   readonly segments: ActorRef<SegmentMessage>
   readonly segmentActor: SegmentActor
+  readonly walFiles: WalPool
   readonly workFailed: (error: unknown) => void
 }
 
@@ -49,11 +46,13 @@ export interface InterruptedLog {
 const largeBytes = 64 * 1024
 /** A log is busy once its recent large writes add up to this size. Each tick halves the sum. */
 const busyBytes = 2 * 1024 * 1024
-/** The interval at which the segments are listed, and the time without a write after which an appender closes. */
+/** A log is no longer busy once that sum has fallen below this size. */
+const calmBytes = busyBytes / 4
+/** The interval between two ticks, and the time without a write after which an appender closes. */
 const tickMs = 1000
 /** The maximum number of appenders. Each keeps up to three file descriptors open. */
 const appendersMax = 32
-/** The maximum number of appends in progress. Node.js has four threads for files, and the WAL must find one free. */
+/** The maximum number of appends in progress. Node.js has only four threads for files, which the WAL and reads need too. */
 const writesMax = 2
 
 export class AppendersActor implements Actor<AppendersMessage> {
@@ -65,13 +64,14 @@ export class AppendersActor implements Actor<AppendersMessage> {
   readonly #all = new Set<SegmentAppender>()
   /** The logs whose appenders a crash has interrupted, until they are closed. */
   readonly #interrupted = new Map<ShardLogState, readonly number[]>()
+  /** The interrupted logs whose entries are not being copied yet, because the WAL has no room for them. */
+  readonly #waiting = new Set<ShardLogState>()
   /** The size of each log's recent large writes. A log is removed a few ticks after its last one. */
   readonly #recentBytes = new Map<ShardLogState, number>()
   /** True from a failed append until the next tick. */
   #isPaused = false
   #isStarted = false
   #isTicking = false
-  #turns = 0
   #closing: (() => void) | undefined
   #context!: ActorContext<AppendersMessage>
 
@@ -81,6 +81,7 @@ export class AppendersActor implements Actor<AppendersMessage> {
       if (referenced.length === 0) continue
       log.appendingFrom = Math.min(...referenced)
       this.#interrupted.set(log, referenced)
+      this.#waiting.add(log)
     }
     const continueWith = (run: () => void): void => {
       this.#context.self.reply({ type: 'continue', run })
@@ -89,8 +90,6 @@ export class AppendersActor implements Actor<AppendersMessage> {
       ...options,
       gate: new IoGate(writesMax),
       continueWith,
-      nextTurn: (run) =>
-        this.#context.setTimer(`turn-${this.#turns++}`, 1, { type: 'continue', run }),
       monotonicMs: () => this.#context.clock.monotonicMs(),
       isWorthAppending: (log, bytes) => this.#isWorthAppending(log, bytes),
       removeUnlisted: (path, done) => options.disk.remove(path, () => continueWith(done)),
@@ -104,8 +103,7 @@ export class AppendersActor implements Actor<AppendersMessage> {
   started(context: ActorContext<AppendersMessage>): void {
     this.#context = context
     this.#isStarted = true
-    for (const [log, referenced] of this.#interrupted)
-      this.#shared.continueWith(() => this.#closeInterrupted(log, referenced))
+    if (this.#waiting.size > 0) this.#shared.continueWith(() => this.#closeWaiting())
   }
 
   receive(message: AppendersMessage): void {
@@ -113,6 +111,9 @@ export class AppendersActor implements Actor<AppendersMessage> {
     else if (message.type === 'tick') this.#tick()
     else {
       this.#closing = message.done
+      // The next start finds these logs as this one did.
+      for (const log of this.#waiting) this.#interrupted.delete(log)
+      this.#waiting.clear()
       for (const appender of this.#all) appender.stop()
       this.#finishClosing()
     }
@@ -133,7 +134,8 @@ export class AppendersActor implements Actor<AppendersMessage> {
 
   /** Has the manifest list all segments as far as it may, so that old WAL files can be released. */
   listAll(): void {
-    for (const appender of this.#all) appender.list()
+    const listings = [...this.#all].flatMap((appender) => appender.takeListing() ?? [])
+    if (listings.length > 0) listSegments(listings, this.#shared)
   }
 
   /** Makes the log's appender close, and returns true if nothing is left of it. */
@@ -142,7 +144,7 @@ export class AppendersActor implements Actor<AppendersMessage> {
     return !this.#interrupted.has(log) && [...this.#all].every((each) => each.log !== log)
   }
 
-  /** Returns the earliest of `sinceMs` and the times at which the unfinished appends were requested. */
+  /** Returns the earliest of `sinceMs` and the times at which the appends in progress began. */
   oldestSinceMs(sinceMs: number | undefined): number | undefined {
     let oldestMs = sinceMs
     for (const { writingSinceMs } of this.#all)
@@ -196,12 +198,12 @@ export class AppendersActor implements Actor<AppendersMessage> {
     return recentBytes
   }
 
-  /** Writes the manifest about as often as moves of the same bytes through the WAL would need it. */
+  /** Lists the segments once half a WAL file's worth of bytes is waiting, or half of what may stay unlisted. */
   #appended(): void {
     const { probe, walFileBytes, unmovedBytesMax } = this.#options.settings
     let listableBytes = 0
     for (const appender of this.#all) listableBytes += appender.listableBytes
-    const isDue = listableBytes >= Math.min(walFileBytes / 2, unmovedBytesMax / 16)
+    const isDue = listableBytes >= Math.min(walFileBytes / 2, unmovedBytesMax / 8)
     if (isDue || probe.provoke('storage.appender-hurried')) this.listAll()
   }
 
@@ -216,16 +218,17 @@ export class AppendersActor implements Actor<AppendersMessage> {
     const nowMs = this.#context.clock.monotonicMs()
     this.#isTicking = false
     this.#isPaused = false
+    for (const [log, appender] of this.#writing) {
+      const isIdle = !appender.isWriting && nowMs - appender.writtenMs >= tickMs
+      if (isIdle || probe.provoke('storage.appender-hurried')) appender.stop()
+      else if ((this.#recentBytes.get(log) ?? 0) < calmBytes) appender.finish()
+      else appender.checkPlace()
+    }
     for (const [log, bytes] of this.#recentBytes) {
       if (bytes < largeBytes) this.#recentBytes.delete(log)
       else this.#recentBytes.set(log, bytes / 2)
     }
-    for (const appender of this.#writing.values()) {
-      const isIdle = appender.writingSinceMs === undefined && nowMs - appender.writtenMs >= tickMs
-      if (isIdle || probe.provoke('storage.appender-hurried')) appender.stop()
-      else appender.checkPlace()
-    }
-    this.listAll()
+    this.#closeWaiting()
     if (this.#all.size > 0 || this.#recentBytes.size > 0) this.#tickLater()
   }
 
@@ -252,6 +255,22 @@ export class AppendersActor implements Actor<AppendersMessage> {
     if (done === undefined || this.#all.size > 0 || this.#interrupted.size > 0) return
     this.#closing = () => {}
     done()
+  }
+
+  /**
+   * Closes the interrupted appenders, unless their copies would need a WAL file that does not exist yet. On a full disk,
+   * every other write would wait behind those copies, even one that lets retention free space.
+   */
+  #closeWaiting(): void {
+    const { walFiles } = this.#options
+    const logs = [...this.#waiting]
+    const bytes = logs.reduce((sum, { tailBytes }) => sum + tailBytes, 0)
+    if (logs.length > 0 && !walFiles.hasSpare && 2 * bytes > walFiles.current.remainingBytes) {
+      this.#tickLater()
+      return
+    }
+    this.#waiting.clear()
+    for (const log of logs) this.#closeInterrupted(log, this.#interrupted.get(log) ?? [])
   }
 
   /** Copies the entries that start-up has read from these files into the WAL, and then ends or deletes the files. */

@@ -2,17 +2,23 @@
 // original order. An appender serves one segment file, and closes when that segment ends, the log is idle or anything
 // unusual happens. README.md has the steps and the invariants. It runs in the actor of appenders.ts.
 
-import { invariant, required } from '../../observe/invariants.ts'
+import { invariant } from '../../observe/invariants.ts'
 import type { IoGate } from '../../scheduling/io-gate.ts'
 import type { ManifestSegment } from '../folder/manifest.ts'
-import { EntryType, type LogEntry } from '../log/log-entry.ts'
+import type { LogEntry } from '../log/log-entry.ts'
 import type { Segment } from '../log-files/segment.ts'
 import type { ShardLogState } from '../shard-log/shard-log.ts'
 import { inSegment } from '../shard-log/tail.ts'
 import type { WalRequest } from '../wal/wal.ts'
+import { catchUpEntries, isAppendable, sizeOfEntries } from './appendable.ts'
 import { AppendedFile, type AppendedFileOptions, type AppendedWrite } from './appended-file.ts'
 import { isStale } from './manifest-changes.ts'
-import { type UnlistedOptions, UnlistedWrites } from './unlisted-writes.ts'
+import {
+  type Listing,
+  listSegments,
+  type UnlistedOptions,
+  UnlistedWrites,
+} from './unlisted-writes.ts'
 
 export interface AppenderOptions extends AppendedFileOptions, UnlistedOptions {
   /** Limits the number of appends in progress. */
@@ -33,14 +39,14 @@ export interface AppenderOptions extends AppendedFileOptions, UnlistedOptions {
   readonly closed: (appender: SegmentAppender) => void
 }
 
-/** The most that a write may include of earlier entries that went to the WAL alone. The new entries wait for them. */
-const catchUpBytesMax = 8 * 1024 * 1024
 /** The position from which nothing is appended. A reference has 32 bits for its position. */
 const positionMax = 2 ** 31
 
 export class SegmentAppender {
   readonly log: ShardLogState
-  /** The monotonic time at which the write in progress was requested, or undefined if there is none. */
+  /** True from the moment that a write waits for the gate until it has ended. */
+  isWriting = false
+  /** The monotonic time at which the write in progress has passed the gate, or undefined if there is none. */
   writingSinceMs: number | undefined
   /** The monotonic time at which the last write ended. */
   writtenMs: number
@@ -69,7 +75,7 @@ export class SegmentAppender {
     return this.#file.position - this.#writes.listedBytes
   }
 
-  /** The part of `unlistedBytes` that a call of `list` would give to the manifest. */
+  /** The part of `unlistedBytes` that `takeListing` would return. */
   get listableBytes(): number {
     return this.#confirmed === undefined ? 0 : this.#confirmed.sizeBytes - this.#writes.listedBytes
   }
@@ -84,7 +90,7 @@ export class SegmentAppender {
     if (this.#phase === 'closing') return
     const { log } = this
     this.#writes.settle()
-    if (this.writingSinceMs !== undefined) return
+    if (this.isWriting) return
     const [roll = Number.POSITIVE_INFINITY] = log.rolls
     const isAtRoll = this.#file.segment.ended || roll <= Math.min(log.commitIndex, log.durableIndex)
     const isFinished = this.#phase === 'finishing' && this.#writes.unsettled.length === 0
@@ -92,6 +98,12 @@ export class SegmentAppender {
     if (!isAtRoll && !isFinished && !isOutdated && this.#phase !== 'stopped') return
     this.#phase = 'closing'
     this.#options.continueWith(() => this.#close())
+  }
+
+  /** Closes the appender once its writes are settled. */
+  finish(): void {
+    if (this.#phase === 'open') this.#phase = 'finishing'
+    this.advance()
   }
 
   /** Closes the appender as soon as the write in progress has ended. */
@@ -106,20 +118,22 @@ export class SegmentAppender {
     if (this.#phase !== 'closing') this.#file.checkPlace(() => this.stop())
   }
 
-  /** Has the manifest list as much of the segment as it may. */
-  list(): void {
+  /** Returns as much of the segment as the manifest may list, if that has grown since the last call. */
+  takeListing(): Listing | undefined {
     const state = this.#confirmed
     this.#confirmed = undefined
-    if (state !== undefined && this.#phase !== 'closing') this.#writes.list(state, () => {})
+    return state === undefined || this.#phase === 'closing'
+      ? undefined
+      : { writes: this.#writes, state }
   }
 
   /** Passes the waiting requests to the WAL, up to the first ones that are worth appending. */
   #next(): void {
-    const { gate, continueWith, isWorthAppending, monotonicMs } = this.#options
-    while (this.writingSinceMs === undefined && this.#queue.length > 0) {
+    const { gate, continueWith, isWorthAppending } = this.#options
+    while (!this.isWriting && this.#queue.length > 0) {
       const requests = this.#appendable()
       if (requests.length > 0 && isWorthAppending(this.log, sizeOfRequests(requests))) {
-        this.writingSinceMs = monotonicMs()
+        this.isWriting = true
         gate.run((release) => continueWith(() => this.#write(release)))
       } else this.#passOn(Math.max(requests.length, 1))
     }
@@ -152,15 +166,17 @@ export class SegmentAppender {
     const earlier = firstIndex === undefined ? undefined : this.#entriesUpTo(firstIndex - 1)
     const ended = (): void => {
       release()
+      this.isWriting = false
       this.writingSinceMs = undefined
       this.writtenMs = this.#options.monotonicMs()
       this.#next()
     }
     if (earlier === undefined) {
-      if (this.#phase === 'open' && firstIndex !== undefined) this.#phase = 'finishing'
+      if (firstIndex !== undefined) this.finish()
       ended()
       return
     }
+    this.writingSinceMs = this.#options.monotonicMs()
     const confirmed = this.#writes.settled
     const entries = [...earlier, ...requests.flatMap((request) => request.entries)]
     this.#file.write(entries, this.log.settled.index, (write) => {
@@ -203,19 +219,22 @@ export class SegmentAppender {
 
   #close(): void {
     const writes = this.#writes
-    if (writes.unsettled.length === 0 && !isStale(writes)) this.#confirm()
-    else copyReferenced(this.log, this.#options, () => this.#confirm())
+    const { gate, continueWith } = this.#options
+    const confirm = (): void => gate.run((release) => continueWith(() => this.#confirm(release)))
+    if (writes.unsettled.length === 0 && !isStale(writes)) confirm()
+    else copyReferenced(this.log, this.#options, confirm)
   }
 
   /**
    * Writes the last index block, which proves that all settled entries are committed. If the segment is due to end,
    * the write includes its remaining entries.
    */
-  #confirm(): void {
+  #confirm(release: () => void): void {
     const { log } = this
     const writes = this.#writes
     if (writes.settled === undefined || this.#hasFailed || isStale(writes)) {
-      this.#release()
+      release()
+      this.#handOver()
       return
     }
     const hasSurplus = writes.unsettled.length > 0
@@ -223,9 +242,10 @@ export class SegmentAppender {
     const isDue = !this.#file.segment.ended && roll <= Math.min(log.commitIndex, log.durableIndex)
     const entries = (isDue && !hasSurplus ? this.#entriesUpTo(roll) : undefined) ?? []
     this.#file.write(entries, entries.at(-1)?.index ?? log.settled.index, (write) => {
+      release()
       if (write instanceof Error) this.#fail(write)
       else if (!hasSurplus) this.#settleLast(write)
-      this.#release()
+      this.#handOver()
     })
   }
 
@@ -235,7 +255,7 @@ export class SegmentAppender {
   }
 
   /** Gives the final state of the segment to the manifest, or deletes a file of which nothing is settled. */
-  #release(): void {
+  #handOver(): void {
     const { released, closed, removeUnlisted } = this.#options
     const writes = this.#writes
     const { segment } = this.#file
@@ -255,44 +275,9 @@ export class SegmentAppender {
     // Bytes after the segment's end are never overwritten, because they may hold the proof that it is committed.
     segment.ended ||= this.#file.position > segment.sizeBytes
     if (writes.settled === undefined && !segment.ended) finish()
-    else writes.list(segment.state(), finish)
+    else listSegments([{ writes, state: segment.state() }], this.#options, finish)
     released(this)
   }
-}
-
-/** Returns true if the request only adds entries that the log still has, and none after `lastIndex`. */
-export function isAppendable(request: WalRequest, lastIndex: number): boolean {
-  const { log, entries, copied, truncateAfter } = request
-  const last = entries.at(-1)
-  if (last === undefined || copied || truncateAfter !== undefined || log.dropped) return false
-  return last.index <= lastIndex && log.recordOf(last) !== undefined && entries.every(isOrdinary)
-}
-
-/** A Raft configuration must be in the hard state before it is in a listed segment, which only a move ensures. */
-function isOrdinary({ type, missing }: LogEntry): boolean {
-  return type !== EntryType.configuration && missing !== true
-}
-
-/** Returns the entries after `after` up to `through`, or undefined if they are too large or are not all in memory. */
-export function catchUpEntries(
-  log: ShardLogState,
-  after: number,
-  through: number,
-): readonly LogEntry[] | undefined {
-  if (log.holes().length > 0 || through < after) return undefined
-  if (through === after) return []
-  if (!log.isInMemory(after + 1)) return undefined
-  let bytes = 0
-  for (let index = after + 1; index <= through; index += 1) {
-    bytes += log.tail.at(index).sizeBytes
-    if (bytes > catchUpBytesMax) return undefined
-  }
-  let found: readonly LogEntry[] | undefined
-  log.read({ index: after + 1 }, { index: through, bytes }, (error, _previous, entries) => {
-    found = error === undefined ? entries : []
-  })
-  const entries = required(found, 'a read from memory is synchronous')
-  return entries.length === through - after && entries.every(isOrdinary) ? entries : undefined
 }
 
 /**
@@ -322,12 +307,6 @@ export function copyReferenced(
       copyForward(log, from, to, () => afterPersisted(done))
     }
   })
-}
-
-export function sizeOfEntries(entries: readonly LogEntry[]): number {
-  let bytes = 0
-  for (const entry of entries) bytes += entry.sizeBytes
-  return bytes
 }
 
 function sizeOfRequests(requests: readonly WalRequest[]): number {

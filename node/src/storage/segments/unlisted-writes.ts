@@ -64,24 +64,6 @@ export class UnlistedWrites {
     }
   }
 
-  /** Has the manifest list this state of the segment, and then lets go of the WAL files that it makes unnecessary. */
-  list(state: ManifestSegment, done: () => void): void {
-    const { manifest, segmentActor, continueWith } = this.#options
-    const { log, epoch } = this
-    const listed = (): void => {
-      this.listedBytes = state.sizeBytes
-      // The manifest ignores a log that was dropped or reset. Its WAL files are needed until that change is on disk.
-      if (!isStale(this)) this.releaseWal(state.last.index)
-      segmentActor.thinIndexes()
-      done()
-    }
-    manifest.reply({
-      type: 'change',
-      change: (found) => withMoved(found, [{ log, epoch, moved: [{ state }] }]),
-      done: () => continueWith(listed),
-    })
-  }
-
   /** Lets go of the WAL files that are kept only for entries up to this index. */
   releaseWal(index: number): void {
     const { size } = this.#kept
@@ -109,4 +91,37 @@ export class UnlistedWrites {
     metrics.segmentEntries += entries
     metrics.segmentBytes += bytes
   }
+}
+
+/** A state of a segment that the manifest may list. */
+export interface Listing {
+  readonly writes: UnlistedWrites
+  readonly state: ManifestSegment
+}
+
+/** Has the manifest list these states in one change, and then lets go of the WAL files that they make unnecessary. */
+export function listSegments(
+  listings: readonly Listing[],
+  { manifest, segmentActor, continueWith }: UnlistedOptions,
+  done?: () => void,
+): void {
+  const grown = listings.map(({ writes: { log, epoch }, state }) => ({
+    log,
+    epoch,
+    moved: [{ state }],
+  }))
+  const listed = (): void => {
+    for (const { writes, state } of listings) {
+      writes.listedBytes = state.sizeBytes
+      // The manifest ignores a log that was dropped or reset. Its WAL files are needed until that change is on disk.
+      if (!isStale(writes)) writes.releaseWal(state.last.index)
+    }
+    segmentActor.thinIndexes()
+    done?.()
+  }
+  manifest.reply({
+    type: 'change',
+    change: (found) => withMoved(found, grown),
+    done: () => continueWith(listed),
+  })
 }

@@ -129,6 +129,10 @@ export class WalPool {
     return this.#spare === undefined ? this.#used : [...this.#used, this.#spare]
   }
 
+  get hasSpare(): boolean {
+    return this.#spare !== undefined
+  }
+
   /** True while a spare file is being prepared. */
   get preparing(): boolean {
     return this.#preparing

@@ -65,7 +65,7 @@ function readOnce(batch: KnownBatch, evidence: HoleEvidence): WalRecord[] {
 
 /**
  * Reads the entries of a reference from their segment file in the data directory `folder`. If all are at or below
- * `settledIndex`, replay needs only their indexes, so it returns placeholders without reading anything.
+ * `settledIndex`, replay needs only a placeholder for the last one, so nothing is read.
  */
 export function followReferenceSync(
   disk: Disk,
@@ -74,8 +74,8 @@ export function followReferenceSync(
   settledIndex: number,
 ): WalRecord {
   const inWal: Loss = { evidence: 'synced', fileNumber, from: 0, to: 0 }
-  if (record.index + record.count - 1 <= settledIndex)
-    return missingRun(record, inWal, record.index, record.chain)
+  const lastIndex = record.index + record.count - 1
+  if (lastIndex <= settledIndex) return missingRun(record, inWal, lastIndex, record.chain)
   const files = replicaFolder(folder, shardKey(record.shard), record.replicaId)
   const file = segmentPath(files, record.segmentIndex)
   const attempt = (): WalRecord =>
