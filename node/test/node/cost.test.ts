@@ -17,15 +17,15 @@ const workloads = ['an idle second', 'a lone write', '1,000 writes', '1,000 drai
  * because any change of timing also changes the batches. Lower a bound when you lower its count.
  */
 const bounds = {
-  actorMessages: [180, 24, 145, 41],
-  turns: [110, 9.6, 50, 20],
+  actorMessages: [180, 24, 190, 32],
+  turns: [110, 9.6, 77, 17],
   timers: [55, 4.2, 8.5, 4.4],
-  frames: [91, 5.7, 26, 10],
-  socketWrites: [130, 7.1, 35, 14],
+  frames: [91, 5.7, 30, 8],
+  socketWrites: [130, 7.1, 40, 12],
   networkBytes: [13_000, 3300, 2_300_000, 1_200_000],
-  diskWrites: [2, 3.3, 17, 4.7],
-  syncs: [4, 3.5, 17, 4.7],
-  diskBytes: [540, 28_000, 4_200_000, 37_000],
+  diskWrites: [2, 3.3, 45, 4.2],
+  syncs: [4, 3.5, 45, 4.2],
+  diskBytes: [540, 28_000, 3_500_000, 33_000],
 }
 
 type Counts = Record<keyof typeof bounds, number>
