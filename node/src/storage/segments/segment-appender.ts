@@ -14,8 +14,8 @@ import { catchUpEntries, isAppendable, sizeOfEntries } from './appendable.ts'
 import { AppendedFile, type AppendedFileOptions, type AppendedWrite } from './appended-file.ts'
 import { isStale } from './manifest-changes.ts'
 import {
-  type Listing,
   listSegments,
+  type SegmentListing,
   type UnlistedOptions,
   UnlistedWrites,
 } from './unlisted-writes.ts'
@@ -119,7 +119,7 @@ export class SegmentAppender {
   }
 
   /** Returns as much of the segment as the manifest may list, if that has grown since the last call. */
-  takeListing(): Listing | undefined {
+  takeListing(): SegmentListing | undefined {
     const state = this.#confirmed
     this.#confirmed = undefined
     return state === undefined || this.#phase === 'closing'

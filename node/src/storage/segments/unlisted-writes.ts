@@ -94,14 +94,14 @@ export class UnlistedWrites {
 }
 
 /** A state of a segment that the manifest may list. */
-export interface Listing {
+export interface SegmentListing {
   readonly writes: UnlistedWrites
   readonly state: ManifestSegment
 }
 
 /** Has the manifest list these states in one change, and then lets go of the WAL files that they make unnecessary. */
 export function listSegments(
-  listings: readonly Listing[],
+  listings: readonly SegmentListing[],
   { manifest, segmentActor, continueWith }: UnlistedOptions,
   done?: () => void,
 ): void {
