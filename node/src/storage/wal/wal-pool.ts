@@ -77,6 +77,8 @@ export class WalPool {
   #nextNumber: number
   /** The size that the next spare needs for a waiting write, which may exceed the configured size. */
   #neededBytes = 0
+  /** The filling of the spare, while it pauses. */
+  #paused: { readonly filledBytes: number; readonly resume: () => void } | undefined
   /** The position in the current file at the last call of `#pausesAt`. */
   #seenPosition = blockBytes
 
@@ -154,6 +156,11 @@ export class WalPool {
     this.#used.push(spare)
     this.prepare()
     return true
+  }
+
+  /** Must be called after each write, so that a burst of records ends a pause in the filling of the spare. */
+  wrote(): void {
+    if (this.#paused !== undefined && !this.#isAhead(this.#paused.filledBytes)) this.#resume()
   }
 
   /** Prepares a spare, unless one is ready or already being prepared. */
@@ -267,7 +274,10 @@ export class WalPool {
     }
     const afterSync = (error: DiskError | undefined): void => {
       if (error !== undefined || !this.#pausesAt(end)) next(error)
-      else this.#options.continueAfter(fillPauseMs, () => next(undefined))
+      else {
+        this.#paused = { filledBytes: end, resume: () => next(undefined) }
+        this.#options.continueAfter(fillPauseMs, () => this.#resume())
+      }
     }
     file.write(pieces, position, (error) => {
       const endsStep = (end - blockBytes) % fillSyncBytes === 0
@@ -278,13 +288,24 @@ export class WalPool {
 
   /**
    * Returns true if the filling should pause at this position, so that it does not delay new records. It pauses only if
-   * some have just been written, and only while it can still finish before a quarter of the current file is used.
+   * some have just been written.
    */
   #pausesAt(filledBytes: number): boolean {
     const { position } = this.current
     const isInUse = position !== this.#seenPosition
     this.#seenPosition = position
-    return isInUse && filledBytes > 4 * position - fillSyncBytes && !this.#options.isStopping()
+    return isInUse && this.#isAhead(filledBytes) && !this.#options.isStopping()
+  }
+
+  /** Returns true if the filling is on course to finish before a quarter of the current file is used. */
+  #isAhead(filledBytes: number): boolean {
+    return filledBytes > 4 * this.current.position - fillSyncBytes
+  }
+
+  #resume(): void {
+    const paused = this.#paused
+    this.#paused = undefined
+    paused?.resume()
   }
 
   /** False once the current file is half full. The spare is then needed soon, and waiting for fsyncs could stall the WAL. */

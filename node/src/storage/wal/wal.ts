@@ -300,6 +300,7 @@ export class WalActor implements Actor<WalMessage> {
     }
     // Clear `#moves`. Otherwise the next seal batch would apply these positions again, perhaps to another file.
     this.#moves = []
+    this.#files.wrote()
     for (const work of works) this.#complete(work)
     if (!this.#sealed && this.#queue.length === 0) this.#armSeal()
     this.#flush()
