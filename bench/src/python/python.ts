@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import * as ownLibrary from '@quorate/client'
 import { PlannedCluster, pythonCommand, pythonPackage } from '@quorate/cluster-tests'
-import { type Checkout, checkDistinctNames, parseCheckout } from '../checkout.ts'
+import { type Checkout, checkDistinctNames, nodesOf, parseCheckout } from '../checkout.ts'
 import { chosen } from '../chosen.ts'
 import { progress, rotated } from '../peers/peers.ts'
 import { libraryOf } from '../peers/systems/quorate.ts'
@@ -76,7 +76,7 @@ export async function python(options: PythonOptions): Promise<BenchmarkResult> {
 async function start(checkout: Checkout | undefined, records: number): Promise<PythonSetup> {
   const library = checkout === undefined ? ownLibrary : await libraryOf(checkout)
   const root = checkout === undefined ? pythonPackage : join(checkout.root, 'clients/python')
-  const cluster = await PlannedCluster.start(checkout && { script: checkout.script })
+  const cluster = await PlannedCluster.start(checkout && nodesOf(checkout.script))
   return { name: checkout?.name ?? 'quorate', cluster, library, root, records }
 }
 
