@@ -61,6 +61,32 @@ export const storageMutants: readonly Mutant[] = [
     says: /survives on|is damaged by nobody/,
   },
   {
+    name: 'append-not-synced',
+    harm: 'the WAL refers to entries in a segment file that is not synced',
+    patches: [
+      {
+        file: 'node/src/storage/segments/appended-file.ts',
+        find: 'file.writeDurable(this.#gatherer.finish()',
+        replace: 'file.write(this.#gatherer.finish()',
+      },
+    ],
+    budget: { plans: 30, cpuSeconds: 60 },
+    says: /is synced on/,
+  },
+  {
+    name: 'append-name-not-synced',
+    harm: 'the WAL refers to a new segment file whose name is not synced',
+    patches: [
+      {
+        file: 'node/src/storage/segments/appended-file.ts',
+        find: 'disk.syncFolder(this.#log.folder, finish)',
+        replace: 'finish(undefined)',
+      },
+    ],
+    budget: { plans: 60, cpuSeconds: 150 },
+    says: /survives on|is damaged by nobody|which was acked/,
+  },
+  {
     name: 'damage-ends-the-log',
     kind: 'sim-storage',
     harm: 'a start ends the log before the first entry that it cannot read, and says nothing',

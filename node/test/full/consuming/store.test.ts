@@ -43,6 +43,9 @@ async function shopOf({ nodes = 1 as 1 | 3, partitions = 1, seed = 1, file = ':m
       return then(message)
     })
   }
+  /** The store shares this connection, so a row is visible before its COMMIT. */
+  const untilCommitted = (count: number) =>
+    cluster.until(() => rows().length === count && !database.isTransaction)
   const rows = () => database.prepare('select * from done order by 1').all().flatMap(Object.values)
   const sent = async () => {
     const records = []
@@ -62,6 +65,7 @@ async function shopOf({ nodes = 1 as 1 | 3, partitions = 1, seed = 1, file = ':m
       consume,
       rows,
       sent,
+      untilCommitted,
     },
     send: (number: number, partition = 0, key = `k${number}`) =>
       producer.send(jobs, { key, number }, { partition, timestamp: new Date(1) }),
@@ -90,7 +94,7 @@ function databaseFile(): string {
 const lose = () => Promise.reject(new Error('lost'))
 
 test('a crash between COMMIT and ack repeats no work, and loses nothing of what was sent', async () => {
-  const { scene, cluster, consume, send, rows, sent, afterCommit } = await shopOf()
+  const { scene, cluster, consume, send, rows, sent, afterCommit, untilCommitted } = await shopOf()
   const options = { key: 'ü\0', headers: { empty: '' }, timestamp: new Date(7), ttl: '1h' } as const
   await send(1)
   cluster.process('first', async ({ connect }) => {
@@ -101,7 +105,7 @@ test('a crash between COMMIT and ack repeats no work, and loses nothing of what 
     )
     await never()
   })
-  await cluster.until(() => rows().length === 1)
+  await untilCommitted(1)
   await cluster.crash('first')
   expect(await sent()).toEqual([])
   await consume({}, lose)
@@ -115,7 +119,8 @@ test('a crash between COMMIT and ack repeats no work, and loses nothing of what 
 })
 
 test('a crash between COMMIT and ack restarts no delay, and only such a mark is closed to version 0.2.0', async () => {
-  const { scene, cluster, admin, database, consume, send, rows, afterCommit } = await shopOf()
+  const { scene, cluster, admin, database, consume, send, rows, afterCommit, untilCommitted } =
+    await shopOf()
   await send(1)
   let handledMs = 0
   cluster.process('first', async ({ connect }) => {
@@ -126,7 +131,7 @@ test('a crash between COMMIT and ack restarts no delay, and only such a mark is 
     await consume({ store: afterCommit(never) }, delaying, await connect())
     await never()
   })
-  await cluster.until(() => rows().length === 1)
+  await untilCommitted(1)
   await cluster.advance('3s')
   await cluster.crash('first')
   await send(3)
@@ -155,14 +160,15 @@ test('a delay that is too long fails the attempt before the database commits', a
 })
 
 test('a new leader knows the resets of the old one, and its delivery finds the mark', async () => {
-  const { cluster, admin, consume, send, rows, afterCommit, expectDone } = await shopOf({
-    nodes: 3,
-  })
+  const { cluster, admin, consume, send, rows, afterCommit, expectDone, untilCommitted } =
+    await shopOf({
+      nodes: 3,
+    })
   await send(1)
   await consume({ store: afterCommit(() => rows().length === 2 && never()) })
   await expectDone([1])
   await admin.resetGroup('g', jobs, { to: 'earliest' })
-  await cluster.until(() => rows().length === 2)
+  await untilCommitted(2)
   await cluster.crash(await cluster.leader(jobs))
   await expectDone([1, 1])
 })
@@ -188,14 +194,14 @@ test.each([{}, byKey])(
 )
 
 test('a reset repeats the work, only where it goes back', async () => {
-  const { cluster, admin, consume, send, rows, afterCommit, expectDone } = await shopOf({
+  const { admin, consume, send, rows, afterCommit, expectDone, untilCommitted } = await shopOf({
     partitions: 2,
   })
   await consume({ store: afterCommit(() => rows().length === 2 && never()) })
   await send(1, 0)
   await expectDone([1])
   await send(2, 1)
-  await cluster.until(() => rows().length === 2)
+  await untilCommitted(2)
   await admin.resetGroup('g', jobs, { to: 'earliest' })
   await expectDone([1, 1, 2])
   await admin.resetGroup('g', jobs, { to: 'earliest' })
@@ -376,7 +382,8 @@ test('a store that keeps nothing, or answers nonsense, gets no message acked', a
 
 // Guarantee 91.
 test('a cancellation survives a crash between COMMIT and ack', async () => {
-  const { cluster, client, admin, consume, send, rows, afterCommit, expectDone } = await shopOf()
+  const { cluster, client, admin, consume, send, afterCommit, expectDone, untilCommitted } =
+    await shopOf()
   await client.producer().send(results, 2, { delay: '400d', timer: 'trial' })
   await send(1)
   cluster.process('first', async ({ connect }) => {
@@ -385,7 +392,7 @@ test('a cancellation survives a crash between COMMIT and ack', async () => {
     await consume({ store: afterCommit(never) }, cancelling, await connect())
     await never()
   })
-  await cluster.until(() => rows().length === 1)
+  await untilCommitted(1)
   await cluster.advance('1s')
   await cluster.crash('first')
   expect(await admin.listDelayed(results)).toHaveLength(1)
