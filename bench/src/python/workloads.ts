@@ -1,4 +1,4 @@
-// The single runs of the benchmark `python`. All use records of 1 KiB, with 1,000 keys in 6 partitions.
+// Defines the workloads of the `python` benchmark. Each uses records of 1 KiB, with 1,000 keys in 6 partitions.
 import { join } from 'node:path'
 import type * as ownLibrary from '@quorate/client'
 import { type PlannedCluster, pythonCommand, runCommand } from '@quorate/cluster-tests'

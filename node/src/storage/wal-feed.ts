@@ -2,7 +2,7 @@
 // of an old WAL file. It splits requests that are larger than a batch, so that each part fits into
 // a file. On the write path, it comes after storage.ts and before segments/appenders.ts and wal.ts.
 
-import type { LogEntry } from './log/log-entry.ts'
+import { type LogEntry, sizeOfEntries } from './log/log-entry.ts'
 import { splitMissing } from './log/missing-entry.ts'
 import type { ShardLogState } from './shard-log/shard-log.ts'
 import type { TailRecord } from './shard-log/tail.ts'
@@ -87,7 +87,7 @@ export function copyForward(
     entries.push(entry)
   }
   parts.settings.probe.reached('storage.copied-forward')
-  for (const entry of entries) parts.walActor.metrics.pendingBytes += entry.sizeBytes
+  parts.walActor.metrics.pendingBytes += sizeOfEntries(entries)
   const runs = splitMissing(entries).flatMap((run) => splitEntries(run, partBytes(parts)))
   for (const run of runs) {
     queueForWal(parts, log, { entries: run, copied: true }, () => {

@@ -1,4 +1,5 @@
-// The replies to `backup-recent`, `backup-read` and `fetch` may borrow the node's memory, so the door must know when it has been sent.
+// A reply to `backup-recent`, `backup-read` or `fetch` can point into a buffer that the node reuses. The NATS door must
+// therefore release that buffer only after the reply has been sent.
 import { chunksOf } from '@quorate/protocol'
 import { expect, test, vi } from 'vitest'
 import { TimeShares } from '../../src/scheduling/time-shares.ts'

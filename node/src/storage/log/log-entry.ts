@@ -83,3 +83,10 @@ export function parseShardKey(key: ShardKey): ShardId {
 
 export const metadataShard: ShardId = { topicId: 0, partition: 0 }
 export const metadataKey: ShardKey = shardKey(metadataShard)
+
+/** Returns the total size of the entries, including their headers. */
+export function sizeOfEntries(entries: readonly LogEntry[]): number {
+  let bytes = 0
+  for (const entry of entries) bytes += entry.sizeBytes
+  return bytes
+}

@@ -49,9 +49,3 @@ export function catchUpEntries(
   const entries = required(found, 'a read from memory is synchronous')
   return entries.length === through - after && entries.every(isOrdinary) ? entries : undefined
 }
-
-export function sizeOfEntries(entries: readonly LogEntry[]): number {
-  let bytes = 0
-  for (const entry of entries) bytes += entry.sizeBytes
-  return bytes
-}

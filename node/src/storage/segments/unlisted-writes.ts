@@ -50,7 +50,7 @@ export class UnlistedWrites {
     return point !== undefined && sameChain(point.chain, chain)
   }
 
-  /** Settles the writes that are committed and durable, as far as the segment may grow. */
+  /** Adds the committed and durable writes to the segment, up to the index at which that segment must end. */
   settle(): void {
     const { log, unsettled } = this
     for (let write = unsettled[0]; write !== undefined; write = unsettled[0]) {

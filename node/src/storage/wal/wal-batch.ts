@@ -8,7 +8,7 @@ import { outOfBounds, required } from '../../observe/invariants.ts'
 import { Gatherer } from '../disk/gather.ts'
 import { emptyChain } from '../log/chain.ts'
 import { entryHeaderBytes, writeEntryHeader } from '../log/entry-format.ts'
-import type { LogEntry, ShardId } from '../log/log-entry.ts'
+import { type LogEntry, type ShardId, sizeOfEntries } from '../log/log-entry.ts'
 import type { LogMark } from '../log/log-view.ts'
 import { isMissing, type MissingEntry } from '../log/missing-entry.ts'
 import {
@@ -128,9 +128,7 @@ export class WalBatch {
   }
 
   #payloadBytesWith({ entries, stored }: WalWork): number {
-    let bytes = this.payloadBytes
-    if (stored === undefined) for (const entry of entries) bytes += entry.sizeBytes
-    return bytes
+    return this.payloadBytes + (stored === undefined ? sizeOfEntries(entries) : 0)
   }
 
   /** Adds one request's changes to the batch, and calls `placed` with the position of each entry that is in the payload. */
