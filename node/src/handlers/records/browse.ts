@@ -37,12 +37,10 @@ import {
   pageMethod,
 } from './browse-leader.ts'
 import { decoded, shownRecord } from './browse-record.ts'
-import { retryMs, unanswered, unreached } from './retries.ts'
+import { failoverMs, retryMs, unanswered, unreached } from './retries.ts'
 
 type Context = Authorizing & Needs<'host' | 'metadataLog' | 'peers' | 'longPolls' | 'decoder'>
 
-/** How long a request keeps trying while a partition has no leader. It is long enough for an election. */
-const failoverMs = 3000
 /** The pause before another wait, which keeps a wait that ends at once from becoming a busy loop. */
 const pauseMs = 10
 const defaultLimit = 100

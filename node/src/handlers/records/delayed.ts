@@ -1,6 +1,6 @@
 // `delayed` lists the delayed records of a topic by due time. Each node that leads partitions of the topic returns its
 // first records, and a page ends at the earliest point at which a node's list was truncated. The request fails if a
-// partition has no leader, because a partial list would look complete.
+// partition stays without a leader, because a partial list would look complete.
 
 import { QuorateError } from '@quorate/protocol'
 import { invalid, timerName } from '@quorate/protocol/private'
@@ -16,7 +16,7 @@ import { seesAll } from '../common/visibility.ts'
 import { resolveDelayedId } from './delayed-id.ts'
 import { delayedMethod, type Found, type Search } from './delayed-search.ts'
 import { placeOfTimer } from './find-timer.ts'
-import { unreached } from './retries.ts'
+import { throughFailover, unreached } from './retries.ts'
 
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers'>
 
@@ -31,7 +31,7 @@ function* handleDelayed(context: Context, request: ApiRequest<'delayed'>): Reply
   const showsUsers = seesAll(context, request)
   const { topic, ...wanted } = yield* wantedBy(context, request)
   const search = { topic: topic.name, topicId: topic.id, ...wanted, showsUsers, after, limit }
-  const answers = yield* askLeaders(context, search)
+  const answers = yield* throughFailover(() => askLeaders(context, search))
   // On a fabric, the reply must fit into one NATS message, with a comma for each record.
   const roomBytes = (request.caller.replyBytesMax ?? Infinity) - envelopeBytes - limit
   const { rows, ...paging } = mergedPage(answers, roomBytes, limit)

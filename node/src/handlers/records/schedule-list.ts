@@ -20,6 +20,7 @@ import { callAll, servedBy } from '../common/peer-calls.ts'
 import { resolveTopic, visibleTopics } from '../common/topic-lookup.ts'
 import { seesAll } from '../common/visibility.ts'
 import { type Candidate, decodedOf, read, readable, scheduleOf, timerOf } from './delayed-search.ts'
+import { throughFailover } from './retries.ts'
 
 type Context = Needs<'guard' | 'host' | 'cluster' | 'metadata' | 'metadataLog' | 'peers' | 'held'>
 
@@ -72,9 +73,12 @@ function* handleScheduleList(
   const search = { topicIds, setBy, showsUsers: seesAll(context, request), after }
   // A read on this node never ends if its partition loses the leadership meanwhile.
   const timeoutMs = 2 * limits.peerQuestionTimeoutMs
-  const { answers } = (yield* within(timeoutMs, callAll(context, schedulesMethod, search))) ?? {}
-  if (answers === undefined) throw new QuorateError('QUORATE_TIMEOUT', 'a leader did not answer')
-  checkAllLed(context, request, topics, answers)
+  const answers = yield* throughFailover(function* (): Task<Found[]> {
+    const all = yield* within(timeoutMs, callAll(context, schedulesMethod, search))
+    if (all === undefined) throw new QuorateError('QUORATE_TIMEOUT', 'a leader did not answer')
+    checkAllLed(context, request, topics, all.answers)
+    return all.answers
+  })
   // On a fabric, the reply must fit into one NATS message. The ranks, which the reply omits, leave room for `next`.
   const { rows, ...paging } = mergedPage(answers, (request.caller.replyBytesMax ?? Infinity) - 128)
   return { schedules: rows.map(({ schedule }) => schedule), ...paging }

@@ -528,15 +528,32 @@ describe('delayed records', () => {
     expect(listed[3]).toMatchObject({ large: true, key: 'k', headers: { a: 'b' } })
   })
 
-  test('are not listed while a partition has no leader, and are cancelled at its next one', () => {
-    const { name, leader } = remote()
-    const [first, second] = range(2).map(() => send(name, 'v', { 'q-delay': '1h' }).id)
-    cluster.crash(leader)
+  test('are cancelled and listed by the next leader, for which each request waits', () => {
+    const duringFailover = (call: (name: string, id: string) => Json): Json => {
+      const { name, leader } = remote()
+      const { id } = send(name, 'v', { 'q-delay': '1h' })
+      cluster.crash(leader)
+      cluster.pass(5)
+      const reply = call(name, id)
+      restart(leader)
+      return reply
+    }
+    const cancelled = duringFailover((name, id) => plain.call('cancel', name, { id }))
+    expect(cancelled).toEqual({ cancelled: true })
+    const listed = duringFailover((name) => plain.call('delayed', name))
+    expect(listed).toMatchObject({ records: [{ value: 'v' }] })
+    const schedules = duringFailover((topic) => plain.call('schedule-list', undefined, { topic }))
+    expect(schedules).toEqual({ schedules: [] })
+  })
+
+  test('are not listed while a partition stays without a leader', () => {
+    const { name } = remote()
+    send(name, 'v', { 'q-delay': '1h' })
+    for (const node of ['n2', 'n3']) cluster.crash(node)
     cluster.pass(5)
     expect(plain.call('delayed', name).error.code).toBe('QUORATE_NO_LEADER')
-    expect(plain.call('cancel', name, { id: first })).toEqual({ cancelled: true })
-    expect(plain.call('delayed', name).records).toMatchObject([{ id: second }])
-    restart(leader)
+    cluster.start('n2')
+    restart('n3')
   })
 })
 
