@@ -3,6 +3,7 @@
 
 import type { Clock } from '@quorate/actors'
 import type { Verb } from '@quorate/protocol'
+import type { PlainSettle } from '@quorate/protocol/private'
 import type { ApiCall } from '../api/request.ts'
 import { Histogram } from '../observe/histogram.ts'
 
@@ -44,24 +45,28 @@ export class RequestTimes {
     return {
       ...call,
       respond: (reply) => {
-        if (!isAnswered) this.#record(call.verb, sinceMs)
+        if (!isAnswered) this.#record(call, sinceMs)
         isAnswered = true
         call.respond(reply)
       },
       fail: (error) => {
-        if (!isAnswered) this.#record(call.verb, sinceMs)
+        if (!isAnswered) this.#record(call, sinceMs)
         isAnswered = true
         call.fail(error)
       },
     }
   }
 
-  #record(verb: Verb, sinceMs: number): void {
+  /** A request that settles several leases counts as one `ack` for each of them, so that batching does not change the series. */
+  #record({ verb: called, body }: Pick<ApiCall<Verb>, 'verb' | 'body'>, sinceMs: number): void {
+    const isBatch = called === 'http-settle'
+    const verb = isBatch ? 'ack' : called
+    const count = isBatch ? (body as PlainSettle).leases.length : 1
     let histogram = this.#byVerb.get(verb)
     if (histogram === undefined) {
       histogram = new Histogram()
       this.#byVerb.set(verb, histogram)
     }
-    histogram.observe((this.#clock.monotonicMs() - sinceMs) / 1000)
+    histogram.observe((this.#clock.monotonicMs() - sinceMs) / 1000, count)
   }
 }

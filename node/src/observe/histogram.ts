@@ -36,11 +36,12 @@ export class Histogram {
     return this.#sum
   }
 
-  observe(value: number): void {
+  /** Counts a value `count` times. */
+  observe(value: number, count = 1): void {
     const { bounds } = this
     let index = 0
     while (index < bounds.length && value > bounds[index]!) index += 1
-    this.#counts[index]! += 1
-    this.#sum += value
+    this.#counts[index]! += count
+    this.#sum += value * count
   }
 }

@@ -159,3 +159,12 @@ test('each lease of a batch needs the right to its own group', () => {
   expect(rig.owner.call('group-describe.other').topics[0].lag).toBe(1)
   expect(() => doorOf(rig.cluster).settle('ack', [other])).toThrow()
 })
+
+test('the metrics count each lease of a batch as one request with the verb ack', () => {
+  const { cluster, receive, settle } = withBacklog(8)
+  const series = /^quorate_request_duration_seconds_count\{verb="ack".* (\d+)$/m
+  const acks = () => Number(series.exec(cluster.node('n1').broker!.metrics.render())?.[1])
+  const before = acks()
+  settle('ack', leasesOf(receive()))
+  expect(acks() - before).toBe(450)
+})
