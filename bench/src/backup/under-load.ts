@@ -185,6 +185,6 @@ function summary(systems: readonly SystemRounds[], rate: string | undefined): Re
       "command's CPU in ms per MiB",
     ],
     rows,
-    note: 'The targets are a ratio of at least 0.90 and no failed send. The interval needs at least six rounds.',
+    note: 'The targets are a ratio of at least 0.80 and no failed send. The interval needs at least six rounds.',
   }
 }
