@@ -62,11 +62,11 @@ const semiSpaceBytesMax = 8 * mib
 
 /**
  * The room for garbage that even a small heap gets. If it could only double, the young buffers would use up most of that
- * room, and a busy node would run a full collection every second. The room is `withBuffers` minus the size of the live
+ * room, and a busy node would run a full collection every second. The room is `withBuffers` minus the size of the
  * buffers, clamped between `least` and `most`. Without that subtraction, the ring buffer of the entry cache would raise the
  * peak memory of a node that catches up.
  */
-const garbageBytes = { least: 64 * mib, most: 112 * mib, withBuffers: 160 * mib }
+const garbageBytes = { least: 80 * mib, most: 112 * mib, withBuffers: 160 * mib }
 /** The fraction of the process's limit that live memory and garbage may fill. The rest is lost to fragmentation. */
 const collectedShare = 0.75
 
@@ -157,7 +157,7 @@ function collectWhenIdle(meter: MemoryMeter): void {
   }, checkEveryMs).unref()
 }
 
-/** Sets a V8 flag to the result of `wantedValue`, and recomputes it after every garbage collection. */
+/** Sets a V8 flag to the result of `wantedValue`, and recomputes it after every garbage collection, and when a full one starts. */
 function updateAfterCollections(flag: string, wantedValue: () => number): void {
   let value: number | undefined
   const update = (): void => {
@@ -173,16 +173,20 @@ function updateAfterCollections(flag: string, wantedValue: () => number): void {
  * Returns by how much the heap and the buffers may grow between two full collections. The cost of a collection depends
  * on the heap alone, so large buffers and tables outside it earn no more room for garbage. V8 does not know that they
  * count against the container's limit, so the room also shrinks as that limit comes closer.
+ *
+ * V8 applies the percentage to what survives the next collection. A burst of records can multiply the live buffers until
+ * then, so the calculation assumes that all present buffers will survive.
  */
-function heapGrowingPercent(meter: MemoryMeter, processBytes: number): number {
+export function heapGrowingPercent(meter: MemoryMeter, processBytes: number): number {
   const live = meter.live()
-  const bufferBytes = live.processBytes - nativeBytes - live.heapBytes
+  const allocated = meter.allocated()
+  const bufferBytes = allocated.processBytes - nativeBytes - allocated.heapBytes
   const { least, most, withBuffers } = garbageBytes
   const baseBytes = Math.min(Math.max(withBuffers - bufferBytes, least), most)
   const wantedBytes = Math.max(baseBytes, live.heapBytes)
   const roomBytes = Math.min(wantedBytes, collectedShare * processBytes - live.processBytes)
   // Rounding keeps the flag from changing after every collection.
-  const percent = 5 * Math.floor((20 * roomBytes) / (live.processBytes - nativeBytes))
+  const percent = 5 * Math.floor((20 * roomBytes) / (live.heapBytes + bufferBytes))
   return Math.min(Math.max(percent, growingPercent.min), growingPercent.max)
 }
 

@@ -1,6 +1,8 @@
 import { execFile, execFileSync } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
+import { nativeBytes } from '../../../src/observe/memory-meter.io.ts'
+import { heapGrowingPercent } from '../../../src/runtime/v8-flags.io.ts'
 
 const source = new URL('../../../src/runtime/v8-flags.io.ts', import.meta.url)
 const meter = new URL('../../../src/observe/memory-meter.io.ts', import.meta.url)
@@ -110,3 +112,19 @@ test('a short rest does not start the collection that discards optimized code', 
   }
   expect(await Promise.all([shrinks(false), shrinks(true)])).toEqual([true, false])
 })
+
+test.each([100, 150, 250])(
+  'if a burst of %i MiB of buffers survives a collection, the room for garbage stays small',
+  (burstMib) => {
+    const mib = 1024 * 1024
+    const heapBytes = 30 * mib
+    const use = (bufferMib: number) => () => ({
+      heapBytes,
+      processBytes: nativeBytes + heapBytes + bufferMib * mib,
+    })
+    const meter = { live: use(5), allocated: use(burstMib), refresh: () => {} }
+    const roomMib = (heapGrowingPercent(meter, 1024 * mib) / 100) * (30 + burstMib)
+    expect(roomMib).toBeGreaterThan(64)
+    expect(roomMib).toBeLessThanOrEqual(80)
+  },
+)
