@@ -51,7 +51,7 @@ export class ProcessMemoryMeter implements MemoryMeter {
   }
 }
 
-/** Starts an incremental full collection. The caller must know that none is running. */
+/** Starts an incremental full collection. If one is running, V8 first finishes it in one pause. */
 export function startCollection(): void {
   // This call is the only way to start an incremental collection. `gc()` would stop the event loop for so long that
   // other nodes start elections. Its result is not needed, and its warning would not help an operator.

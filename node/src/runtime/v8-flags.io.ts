@@ -5,9 +5,9 @@
 // milliseconds, whereas a full one visits the whole heap. The caches therefore drop records early, and these flags make
 // a minor collection come before a full one.
 import { availableParallelism } from 'node:os'
-import { PerformanceObserver, performance } from 'node:perf_hooks'
+import { constants, PerformanceObserver, performance } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
-import { nativeBytes } from '../observe/memory-meter.io.ts'
+import { kindOf, nativeBytes, startCollection } from '../observe/memory-meter.io.ts'
 import type { MemoryMeter } from '../observe/memory-meter.ts'
 import { lowerHelperPriority } from './helper-priority.io.ts'
 
@@ -62,11 +62,12 @@ const semiSpaceBytesMax = 8 * mib
 
 /**
  * The room for garbage that even a small heap gets. If it could only double, the young buffers would use up most of that
- * room, and a busy node would run a full collection every second. The room is `withBuffers` minus the size of the
- * buffers, clamped between `least` and `most`. Without that subtraction, the ring buffer of the entry cache would raise the
- * peak memory of a node that catches up.
+ * room, and a busy node would run a full collection every second. More room would save a busy node up to a tenth of its
+ * CPU time, but a node that catches up would then need more than half of a container of 1 GiB.
  */
-const garbageBytes = { least: 80 * mib, most: 112 * mib, withBuffers: 160 * mib }
+const garbageBytes = 80 * mib
+/** The entry cache and its ring buffer reach this size within a second when a node starts to catch up. */
+const busyBufferBytes = 96 * mib
 /** The fraction of the process's limit that live memory and garbage may fill. The rest is lost to fragmentation. */
 const collectedShare = 0.75
 
@@ -79,6 +80,14 @@ const idleCollection = {
   grownShare: 0.25,
   /** The minimum growth in bytes, so that a small heap is not collected too often. */
   grownBytesMin: 32 * mib,
+} as const
+
+/** A full collection is finished at once if this many bytes of buffers arrive while it runs. */
+const hurriedCollection = {
+  arrivedBytes: 48 * mib,
+  checkEveryMs: 25,
+  /** With a larger heap, the pause would be too long. */
+  heapBytesMax: 96 * mib,
 } as const
 
 /** V8's flags are not a stable interface, so they are set only on Node.js 26, where their effect was measured. */
@@ -97,6 +106,7 @@ export function setV8Flags(meter: MemoryMeter, processBytes: number): void {
   }
   updateAfterCollections('--heap-growing-percent', () => heapGrowingPercent(meter, processBytes))
   collectWhenIdle(meter)
+  hurryCollections(meter)
   const options = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
   if (/semi[-_]space/.test(options)) return
   updateAfterCollections('--semi-space-growth-factor', semiSpaceGrowthFactor)
@@ -157,6 +167,31 @@ function collectWhenIdle(meter: MemoryMeter): void {
   }, checkEveryMs).unref()
 }
 
+/**
+ * Limits the buffers that arrive during a full collection, because all of them survive it. If V8's helper thread lacks CPU
+ * time, a collection can take a second, and a node that catches up receives hundreds of megabytes in that time.
+ */
+function hurryCollections(meter: MemoryMeter): void {
+  const { arrivedBytes, checkEveryMs, heapBytesMax } = hurriedCollection
+  let timer: NodeJS.Timeout | undefined
+  const watch = (): void => {
+    const atStart = meter.allocated()
+    if (atStart.heapBytes > heapBytesMax) return
+    timer = setInterval(() => {
+      if (meter.allocated().processBytes - atStart.processBytes < arrivedBytes) return
+      clearInterval(timer)
+      startCollection()
+    }, checkEveryMs).unref()
+  }
+  new PerformanceObserver((list) => {
+    for (const kind of list.getEntries().map(kindOf)) {
+      if (kind === constants.NODE_PERFORMANCE_GC_MINOR) continue
+      clearInterval(timer)
+      if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) watch()
+    }
+  }).observe({ type: 'gc' })
+}
+
 /** Sets a V8 flag to the result of `wantedValue`, and recomputes it after every garbage collection, and when a full one starts. */
 function updateAfterCollections(flag: string, wantedValue: () => number): void {
   let value: number | undefined
@@ -175,18 +210,17 @@ function updateAfterCollections(flag: string, wantedValue: () => number): void {
  * count against the container's limit, so the room also shrinks as that limit comes closer.
  *
  * V8 applies the percentage to what survives the next collection. A burst of records can multiply the live buffers until
- * then, so the calculation assumes that all present buffers will survive.
+ * then, so the calculation assumes that all present buffers will survive, and at least those of a busy node.
  */
 export function heapGrowingPercent(meter: MemoryMeter, processBytes: number): number {
   const live = meter.live()
   const allocated = meter.allocated()
   const bufferBytes = allocated.processBytes - nativeBytes - allocated.heapBytes
-  const { least, most, withBuffers } = garbageBytes
-  const baseBytes = Math.min(Math.max(withBuffers - bufferBytes, least), most)
-  const wantedBytes = Math.max(baseBytes, live.heapBytes)
+  const wantedBytes = Math.max(garbageBytes, live.heapBytes)
   const roomBytes = Math.min(wantedBytes, collectedShare * processBytes - live.processBytes)
   // Rounding keeps the flag from changing after every collection.
-  const percent = 5 * Math.floor((20 * roomBytes) / (live.heapBytes + bufferBytes))
+  const percent =
+    5 * Math.floor((20 * roomBytes) / (live.heapBytes + Math.max(bufferBytes, busyBufferBytes)))
   return Math.min(Math.max(percent, growingPercent.min), growingPercent.max)
 }
 

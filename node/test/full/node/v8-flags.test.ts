@@ -113,18 +113,52 @@ test('a short rest does not start the collection that discards optimized code', 
   expect(await Promise.all([shrinks(false), shrinks(true)])).toEqual([true, false])
 })
 
-test.each([100, 150, 250])(
-  'if a burst of %i MiB of buffers survives a collection, the room for garbage stays small',
-  (burstMib) => {
+test.each([
+  { seenMib: 5, burstMib: 96 },
+  { seenMib: 150, burstMib: 150 },
+  { seenMib: 250, burstMib: 250 },
+])(
+  'if a burst of $burstMib MiB of buffers survives a collection, the room for garbage stays small',
+  ({ seenMib, burstMib }) => {
     const mib = 1024 * 1024
     const heapBytes = 30 * mib
     const use = (bufferMib: number) => () => ({
       heapBytes,
       processBytes: nativeBytes + heapBytes + bufferMib * mib,
     })
-    const meter = { live: use(5), allocated: use(burstMib), refresh: () => {} }
+    const meter = { live: use(5), allocated: use(seenMib), refresh: () => {} }
     const roomMib = (heapGrowingPercent(meter, 1024 * mib) / 100) * (30 + burstMib)
     expect(roomMib).toBeGreaterThan(64)
     expect(roomMib).toBeLessThanOrEqual(80)
   },
 )
+
+/** Starts a full collection that makes no progress by itself, reports new buffers, and prints whether it has finished. */
+const stalledScript = (arrivedMb: number, heapMb: number) => `
+  import { constants, PerformanceObserver } from 'node:perf_hooks'
+  import { setV8Flags } from '${source}'
+  import { kindOf, startCollection } from '${meter}'
+  let [bufferMb, hasFinished] = [0, false]
+  const use = () => ({ heapBytes: 1e6 * ${heapMb}, processBytes: 1e6 * (100 + ${heapMb} + bufferMb) })
+  setV8Flags({ live: use, allocated: use, refresh: () => {} }, 2 ** 30)
+  new PerformanceObserver((list) => {
+    const kinds = list.getEntries().map(kindOf)
+    if (bufferMb > 0 && kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) hasFinished = true
+    if (kinds.includes(constants.NODE_PERFORMANCE_GC_INCREMENTAL)) setImmediate(() => { bufferMb = ${arrivedMb} })
+  }).observe({ type: 'gc' })
+  startCollection()
+  let turns = 0
+  setInterval(() => {
+    if (hasFinished || ++turns === 60) process.exit(console.log(String(hasFinished)))
+  }, 25)
+`
+
+test('a full collection of a small heap is finished at once when many buffers arrive', async () => {
+  const finishes = async (arrivedMb: number, heapMb: number) => {
+    const flags = ['--no-concurrent-marking', '--no-incremental-marking-task']
+    const args = [...flags, '--input-type=module', '-e', stalledScript(arrivedMb, heapMb)]
+    return JSON.parse((await promisify(execFile)(process.execPath, args)).stdout)
+  }
+  const outcomes = await Promise.all([finishes(60, 40), finishes(20, 40), finishes(60, 200)])
+  expect(outcomes).toEqual([true, false, false])
+})
