@@ -99,6 +99,18 @@ def test_batch_follows_added_partitions(client, topic):
     until(lambda: 3 in {each.partition for each in client.send_batch(topic, records)})
 
 
+def test_repeated_batch_may_have_its_fields_in_another_order(proxy, topic):
+    record = {"value": 1, "key": "a", "headers": {"x": "1", "y": "2"}}
+    reordered = {"headers": {"y": "2", "x": "1"}, "key": "a", "value": 1}
+    proxy.lose_reply("/batch", then=refusal(403, "QUORATE_PERMISSION"))
+    with Client(proxy.url) as client:
+        with pytest.raises(QuorateError) as raised:
+            client.send_batch(topic, [record])
+        proxy.rules.clear()
+        assert client.send_batch(topic, [reordered], idempotency_key=raised.value.idempotency_key)[0].duplicate
+    assert stored(topic) == [1]
+
+
 def test_wrong_batch_is_refused_as_a_whole(client, topic):
     good = {"value": 1}
     for records, cause in [
@@ -160,6 +172,24 @@ def test_worker_asks_an_older_node_for_small_batches(proxy, backlog):
     with Client(proxy.url) as client, working(client, backlog, seen.append):
         until(lambda: len(seen) == 1000)
     assert (lag(backlog), len([size for size in sizes if size > 100])) == (0, 1)
+
+
+def test_worker_goes_on_when_a_node_refuses_large_batches_after_serving_one(proxy, backlog):
+    seen, large = [], []
+
+    def only_one_large(ask):
+        if ask.body["max"] > 100:
+            large.append(ask)
+        return refusal(400, "QUORATE_INVALID_ARGUMENT")(ask) if len(large) > 1 and ask is large[-1] else ask()
+
+    def handle(message):
+        time.sleep(0.002)
+        seen.append(message)
+
+    proxy.rules["/receive"] = only_one_large
+    with Client(proxy.url) as client, working(client, backlog, handle, concurrency=1):
+        until(lambda: len(seen) == 1000)
+    assert len(large) == 2
 
 
 def test_handlers_that_never_wait_let_other_tasks_run(backlog):

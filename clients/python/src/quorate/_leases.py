@@ -111,7 +111,7 @@ class Leases:
         self._batch.append(lease)
         if len(self._batch) == 1:
             self._tasks.start(self._linger(self._batch))
-        elif len(self._batch) == self.batch_max:
+        elif len(self._batch) >= self.batch_max:
             self.flush()
 
     def flush(self) -> None:

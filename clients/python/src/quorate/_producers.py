@@ -93,4 +93,4 @@ class Producers:
 
 
 def _checksum(topic: str, record: dict[str, Any]) -> int:
-    return crc32(json.dumps([topic, record.get("keyBase64"), record.get("valueBase64")]).encode())
+    return crc32(json.dumps([topic, record.get("keyBase64"), record.get("valueBase64")], sort_keys=True).encode())

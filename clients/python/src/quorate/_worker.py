@@ -240,6 +240,7 @@ class Worker:
             if room <= SMALL_BATCH or error.code not in INVALID:
                 raise
             self._small_batches_until = monotonic() + SMALL_BATCHES_SECONDS  # The node has an older version.
+            self._leases.batch_max = SMALL_BATCH
             return
         # If the process was stalled, the reply has waited since the end of the poll at least.
         at = min(monotonic(), poll_end)
