@@ -248,7 +248,7 @@ export function errorOfAck(result: PlainSettled): QuorateError | undefined {
 }
 
 function leaseLost(): QuorateError {
-  const detail = `the message was already settled, its lease was not renewed within ${limits.plainLeaseMs / 1000} s, the group was reset, or the leader has changed`
+  const detail = `the message was already settled or given back, its lease was not renewed within ${limits.plainLeaseMs / 1000} s, the group was reset, or the leader has changed`
   return new QuorateError('QUORATE_LEASE_LOST', detail)
 }
 

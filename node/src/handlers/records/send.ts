@@ -154,7 +154,7 @@ function* write(
  */
 function sequenceInUse(): QuorateError {
   const detail =
-    'the producer has already used this sequence; if the request repeats a send, it needs retry'
+    'the producer has already used this sequence; if the request repeats a send, it needs "retry":true'
   return new QuorateError('QUORATE_PRODUCER_FENCED', detail)
 }
 
