@@ -12,7 +12,7 @@ export interface LimitedDisk {
   /** The cgroups, to which the servers must have been added. */
   readonly cgroups: IoCgroups
   readonly bytesPerSecond: number
-  /** A directory on the disk whose rate is limited. */
+  /** A directory that is stored on the rate-limited disk. */
   readonly folder: string
 }
 

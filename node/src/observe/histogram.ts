@@ -36,7 +36,7 @@ export class Histogram {
     return this.#sum
   }
 
-  /** Counts a value `count` times. */
+  /** Records `count` observations of the same value. */
   observe(value: number, count = 1): void {
     const { bounds } = this
     let index = 0

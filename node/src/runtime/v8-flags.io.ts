@@ -86,7 +86,7 @@ const idleCollection = {
 const hurriedCollection = {
   arrivedBytes: 48 * mib,
   checkEveryMs: 25,
-  /** With a larger heap, the pause would be too long. */
+  /** Only a heap up to this size is collected at once, because the event loop is paused for longer the larger the heap is. */
   heapBytesMax: 96 * mib,
 } as const
 
@@ -221,7 +221,7 @@ export function heapGrowingPercent(meter: MemoryMeter, processBytes: number): nu
   // Rounding keeps the flag from changing after every collection.
   const percent =
     5 * Math.floor((20 * roomBytes) / (live.heapBytes + Math.max(bufferBytes, busyBufferBytes)))
-  return Math.min(Math.max(percent, growingPercent.min), growingPercent.max)
+  return Math.max(percent, growingPercent.min)
 }
 
 /**

@@ -6,7 +6,7 @@ import { maxDecompressedBytes } from '@quorate/protocol'
 import { maxFrameBytes } from '@quorate/protocol/private'
 import { limits } from '../../limits/limits.ts'
 import { invariant, oldestKey, outOfBounds, required } from '../../observe/invariants.ts'
-import type { LogEntry } from '../../storage/log/log-entry.ts'
+import { type LogEntry, sizeOfEntries } from '../../storage/log/log-entry.ts'
 import type { OffsetSet } from '../cursors/offset-set.ts'
 import { type KeptRange, kept } from '../parts/kept.ts'
 import { identifiedBatchesOf } from '../reading/identities.ts'
@@ -291,8 +291,7 @@ export class PartitionBatches {
     const entries = read
       .filter(({ nextOffset }) => nextOffset > offset && nextOffset <= end)
       .flatMap(identifiedBatchesOf)
-    const byteLength = read.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-    this.#keep(entries, byteLength, undefined)
+    this.#keep(entries, sizeOfEntries(read), undefined)
   }
 
   #keepSurvivors(offset: number, read: readonly GroupBatch[]): void {

@@ -19,7 +19,7 @@ import type { CallResult } from '../../api/request.ts'
 import { outOfBounds } from '../../observe/invariants.ts'
 import type { RaftHost } from '../../replication/raft-host.ts'
 import { type StoredBatch, sectionsOf } from '../../storage/log/compound-entry.ts'
-import type { LogEntry } from '../../storage/log/log-entry.ts'
+import { type LogEntry, sizeOfEntries } from '../../storage/log/log-entry.ts'
 import type { ReadLimit } from '../../storage/log/log-view.ts'
 import { RepairableDamage } from '../../storage/shard-log/read-damage.ts'
 import { boundedRecord } from '../decoding/batch-decoder.ts'
@@ -175,8 +175,7 @@ function readGroupBatches(
     return
   }
   readEntries(leadership, offset, bytes, (error, entries) => {
-    const readBytes = entries.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-    done(error, entries.flatMap(identifiedBatchesOf), readBytes)
+    done(error, entries.flatMap(identifiedBatchesOf), sizeOfEntries(entries))
   })
 }
 
