@@ -40,7 +40,7 @@ function usageOf(name: string, { numbers, words, without }: LongRun): string {
     ...Object.entries(numbers).map(
       ([option, [otherwise, meaning]]) => `--${option} N: ${meaning} (default ${otherwise})`,
     ),
-    ...(words ? [`WORD…: ${words} (default all)`] : []),
+    ...(words ? [`WORD…: ${words}`] : []),
     ...(without ? [`--without CLAUSE: ${without}`] : []),
   ].join('\n  ')
 }

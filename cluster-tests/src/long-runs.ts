@@ -1,5 +1,6 @@
 // The table of the long runs that `npm run chaos` starts, by name. Tests run most of them at a smaller size. A run with a
 // seed adds its results to a report, and a run in rounds continues after the seed's last round there.
+import { resolve } from 'node:path'
 import { PlannedCluster, quorate } from 'quorate/laboratory'
 import { AccountsRun, problemsOf } from './accounts/accounts-run.ts'
 import { runDoctor } from './doctor/doctor-run.ts'
@@ -17,6 +18,7 @@ import { PostgresServer } from './process/postgres-server.ts'
 import { runPowerCutRounds } from './process/power-cut-round.ts'
 import { RoundsReport } from './process/process-report.ts'
 import { runTransfers } from './process/transfers.ts'
+import { launchSoak } from './soak/launch.ts'
 
 export interface LongRun<Name extends string = string> {
   /** The options that take a whole number. */
@@ -50,6 +52,19 @@ export const longRuns: Readonly<Record<string, LongRun>> = {
       const report = new RoundsReport('processes', seed)
       if (stdout !== '') report.add(report.nextRound, JSON.parse(stdout))
       return exitCode === 0
+    },
+  }),
+  soak: longRun({
+    numbers: {
+      minutes: [360, 'how long load and faults last'],
+      percent: [100, 'the size, as a share of 5 GiB and 2,000 partitions'],
+      seed,
+    },
+    words: 'the directory for the data, in which an interrupted test continues',
+    run({ minutes, percent, seed }, [folder, ...others]) {
+      if (folder === undefined || others.length > 0) throw new Error('soak takes one directory')
+      if (minutes < 1 || percent < 1) throw new Error('--minutes and --percent are at least 1')
+      return launchSoak(resolve(process.env['INIT_CWD'] ?? '.', folder), { minutes, percent, seed })
     },
   }),
   storage: longRun({
@@ -97,7 +112,7 @@ export const longRuns: Readonly<Record<string, LongRun>> = {
   }),
   doctor: longRun({
     numbers: {},
-    words: 'parts of the names of cases, such as hot-key',
+    words: 'parts of the names of cases, such as hot-key (default all)',
     run: (_numbers, words) => runDoctor(words),
   }),
   orders: longRun({
@@ -156,7 +171,7 @@ export const longRuns: Readonly<Record<string, LongRun>> = {
   }),
   'held-model': longRun({
     numbers: {},
-    words: 'scenarios of held-model/scenarios.ts',
+    words: 'scenarios of held-model/scenarios.ts (default all)',
     without: 'a clause of held-model/transaction-clauses.ts or half-clauses.ts to omit',
     async run(_numbers, words, without) {
       if (without !== undefined) {

@@ -1,6 +1,6 @@
 // Limits the memory of a process with a Linux cgroup, as a container does. Each cgroup is created below
 // the one of this process, so the limits that apply to the tests also apply to what they start.
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** The files of a cgroup, whose names differ between the two versions of cgroups. */
@@ -35,8 +35,6 @@ function findLayout(): Layout | undefined {
   }
 }
 
-let created = 0
-
 export class MemoryCgroup {
   readonly #path: string
   readonly #layout: Layout
@@ -45,10 +43,8 @@ export class MemoryCgroup {
   constructor(limitBytes: number) {
     const layout = findLayout()
     if (layout === undefined) throw new Error('this system has no cgroups')
-    created += 1
     this.#layout = layout
-    this.#path = join(layout.parent, `quorate-${process.pid}-${created}`)
-    mkdirSync(this.#path)
+    this.#path = mkdtempSync(join(layout.parent, 'quorate-'))
     try {
       writeFileSync(join(this.#path, layout.limit), String(limitBytes), { flag: 'r+' })
       const [file, value] = layout.noSwap(limitBytes)

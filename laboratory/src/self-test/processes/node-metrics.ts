@@ -15,10 +15,16 @@ const blockBytes = 512
 
 /** Reads the metrics at a `host:port`. A secure cluster needs the path of a credentials file. */
 export async function scrape(http: string, credentials?: string): Promise<ScrapedMetrics> {
-  const body =
-    credentials === undefined
-      ? await (await fetch(`http://${http}/metrics`)).text()
-      : await getSecurely(`https://${http}/metrics`, credentials)
+  return metricsIn(await metricsText(http, credentials))
+}
+
+/** Like `scrape`, but returns the metrics in Prometheus's text format. */
+export async function metricsText(http: string, credentials?: string): Promise<string> {
+  if (credentials !== undefined) return getSecurely(`https://${http}/metrics`, credentials)
+  return (await fetch(`http://${http}/metrics`)).text()
+}
+
+export function metricsIn(body: string): ScrapedMetrics {
   const lines = body.split('\n')
   return (name) => {
     const values = lines

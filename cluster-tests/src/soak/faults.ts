@@ -1,0 +1,92 @@
+// Injects the faults of the soak test: one about every minute, and now and then the loss of a disk. The node `n1` is
+// paused and cut off like the others, but never restarted, so that a slow leak has time to show.
+import { setTimeout as pause } from 'node:timers/promises'
+import { keyedRandom } from '@quorate/actors'
+import type { SoakContext, SoakPrograms } from './clients.ts'
+import { clientHost, setPath } from './network.ts'
+import { minuteMs, nodeIds, replacementMinutesOf } from './shape.ts'
+
+const restartable = nodeIds.slice(1)
+
+/** Injects faults until the signal aborts. It resolves when the last fault has been undone. */
+export async function injectFaults(
+  context: SoakContext,
+  programs: SoakPrograms,
+  signal: AbortSignal,
+): Promise<void> {
+  const { ledger } = context
+  const wait = (ms: number) => pause(Math.max(0, ms), undefined, { signal }).catch(() => {})
+  await wait(minuteMs / 2)
+  while (!signal.aborted) {
+    const random = keyedRandom(`soak/${ledger.shape.seed}/${ledger.count('fault')}`)
+    const pick = <Item>(items: readonly Item[]): Item => items[random.integer('', items.length)]!
+    const nextMs = Date.now() + 40_000 + random.integer('interval', 40_000)
+    const seconds = 1 + random.integer('duration', 20)
+    const lasting = async (what: string): Promise<void> => {
+      ledger.note('fault', `${what} for ${seconds} s`)
+      await wait(1000 * seconds)
+    }
+    if (!(await replaceIfDue(context, pick(restartable))))
+      await pick(faultsOf(context, programs, pick, lasting))()
+    await wait(nextMs - Date.now())
+  }
+}
+
+/** Replaces a node's disk if that is due and safe. The next faults come while the node is still copying. */
+async function replaceIfDue({ cluster, ledger, owner }: SoakContext, id: string): Promise<boolean> {
+  const intervalMs = replacementMinutesOf(ledger.shape) * minuteMs
+  if (ledger.runMs < (ledger.count('replacement') + 0.5) * intervalMs) return false
+  const verdict = await owner.admin.canStop(id).catch(() => undefined)
+  if (verdict?.canStop !== true) return false
+  ledger.note('fault', `${id} loses its disk`)
+  await cluster.replaceDisk(id)
+  ledger.note('replacement', `${id} has started with an empty disk`)
+  return true
+}
+
+function faultsOf(
+  { cluster, ledger }: SoakContext,
+  programs: SoakPrograms,
+  pick: <Item>(items: readonly Item[]) => Item,
+  lasting: (what: string) => Promise<void>,
+): (() => Promise<void>)[] {
+  const [node, mortal] = [pick(nodeIds), pick(restartable)]
+  const peers = nodeIds.filter((id) => id !== node)
+  const peer = pick(peers)
+  const down = async (ids: readonly string[], signal: 'SIGKILL' | 'SIGTERM'): Promise<void> => {
+    await Promise.all(ids.map((id) => cluster.end(id, signal)))
+    await lasting(`after ${signal}, the cluster lacks ${ids.join(' and ')}`)
+    for (const id of ids) cluster.start(id)
+  }
+  const cut = async (hosts: readonly string[], ways: 'both' | 'outgoing'): Promise<void> => {
+    const set = async (state: 'cut' | 'open'): Promise<void> => {
+      for (const host of hosts) await setPath(node, host, state)
+      if (ways === 'both') for (const host of hosts) await setPath(host, node, state)
+    }
+    await set('cut')
+    const verb = ways === 'both' ? 'is cut off from' : 'cannot send to'
+    await lasting(`${node} ${verb} ${hosts.join(' and ')}`)
+    await set('open')
+  }
+  return [
+    () => down([mortal], 'SIGKILL'),
+    () => down([mortal], 'SIGTERM'),
+    () => down(restartable, 'SIGKILL'),
+    async () => {
+      cluster.watch()
+      cluster.node(node).signal('SIGSTOP')
+      await lasting(`${node} is paused`)
+      cluster.node(node).signal('SIGCONT')
+    },
+    () => cut(peers, 'both'),
+    () => cut(peers, 'outgoing'),
+    () => cut([peer], 'both'),
+    () => cut([clientHost], 'both'),
+    () => cut([...peers, clientHost], 'both'),
+    async () => {
+      const program = pick(programs.all)
+      ledger.note('fault', `the program ${program.name} is killed`)
+      program.kill()
+    },
+  ]
+}
