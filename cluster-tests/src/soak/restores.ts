@@ -3,6 +3,7 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
 import { keyedRandom } from '@quorate/actors'
 import { LocalNode, quorateScript, runCommand, waitUntil } from 'quorate/laboratory'
 import { MemoryCgroup } from '../process/memory-cgroup.ts'
@@ -42,7 +43,7 @@ export async function restoreRegularly(context: SoakContext, signal: AbortSignal
 
 /** Runs audit-main.ts, and resolves with the number of records that it has read, in words. */
 export function audit(folder: string, ...restored: string[]): Promise<string> {
-  return output(join(import.meta.dirname, 'audit-main.ts'), folder, ...restored)
+  return output(fileURLToPath(new URL('./audit-main.ts', import.meta.url)), folder, ...restored)
 }
 
 async function restore({ cluster, logs }: SoakContext, at: string): Promise<string> {

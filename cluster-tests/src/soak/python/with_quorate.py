@@ -5,6 +5,7 @@ import sys
 from typing import Any
 
 from ledger import deliver, serve
+
 from quorate import Client, Message, QuorateError
 
 client = Client(os.environ["SERVERS"], token_file=os.environ["TOKEN_FILE"], ca_file=os.environ["CA_FILE"])
