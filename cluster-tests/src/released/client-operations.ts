@@ -3,6 +3,11 @@
 // or the code of this checkout would take part.
 import type { Client, Consumer, CreateTopicOptions } from '@quorate/client'
 import type { RecordedLoad } from 'quorate/laboratory'
+import {
+  RoundRobinLoad,
+  type RoundRobinOptions,
+  type RoundRobinProgress,
+} from './round-robin-load.ts'
 import { allWork, type ReleaseWorkName } from './work/all-work.ts'
 import { type ClientLibrary, drain, readAll, type WorkContext, workContext } from './work/work.ts'
 
@@ -22,6 +27,7 @@ export class ClientOperations {
   /** The running loads by their topic. */
   readonly #loads = new Map<string, RecordedLoad>()
   #relay: Consumer | undefined
+  #roundRobin: RoundRobinLoad | undefined
 
   constructor(library: ClientLibrary, laboratory: Laboratory, client: Client) {
     this.#library = library
@@ -92,6 +98,28 @@ export class ClientOperations {
 
   async stopRelay(): Promise<void> {
     await this.#relay!.close()
+  }
+
+  /** Creates the load that the next four methods control, and stores its first records. */
+  fillRoundRobin(options: RoundRobinOptions): Promise<void> {
+    this.#roundRobin = new RoundRobinLoad(this.#library, this.#client, options)
+    return this.#roundRobin.fill()
+  }
+
+  startRoundRobin(): Promise<void> {
+    return this.#roundRobin!.start()
+  }
+
+  roundRobinProgress(): RoundRobinProgress {
+    return this.#roundRobin!.progress()
+  }
+
+  stopRoundRobin(): void {
+    this.#roundRobin!.stopSending()
+  }
+
+  readRoundRobin(): Promise<number> {
+    return this.#roundRobin!.readBack()
   }
 
   #context(name: string): WorkContext {

@@ -1,6 +1,7 @@
 // Starts the cluster of the endurance tests: three real nodes, each in a cgroup of 1 GiB, which is the
 // memory that the manual recommends. It also measures the nodes from outside.
 import { readFileSync } from 'node:fs'
+import type { Client } from '@quorate/client'
 import { PlannedCluster, type PlannedOptions } from 'quorate/laboratory'
 import { expect, onTestFinished } from 'vitest'
 import { MemoryCgroup } from '../../src/process/memory-cgroup.ts'
@@ -27,6 +28,20 @@ export async function startLimitedCluster(options: PlannedOptions = {}): Promise
   }, cleanUpMs)
   cluster = await PlannedCluster.start({ ...options, launcher })
   return cluster
+}
+
+/** Returns true if each partition has three reachable replicas with all its records. The topics hold `records` in all. */
+export async function isReplicated(
+  { admin }: Client,
+  topics: readonly string[],
+  records: number,
+): Promise<boolean> {
+  const described = await Promise.all(topics.map((name) => admin.describeTopic(name)))
+  const ends = described
+    .flatMap(({ partitionStates }) => partitionStates)
+    .flatMap(({ replicas }) => replicas)
+    .map((replica) => (replica.role === 'unreachable' ? Number.NaN : replica.endOffset))
+  return ends.reduce((sum, end) => sum + end, 0) === 3 * records
 }
 
 interface Running {

@@ -3,7 +3,13 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, topic } from '@quorate/client'
 import { expect, test } from 'vitest'
-import { mib, peakMemoryBytes, startLimitedCluster } from '../../support/limited-cluster.ts'
+import { repeat } from '../../../src/process/repeat.ts'
+import {
+  isReplicated,
+  mib,
+  peakMemoryBytes,
+  startLimitedCluster,
+} from '../../support/limited-cluster.ts'
 import { needs } from '../../support/needs.ts'
 
 const storedBytes = 5 * 1024 * mib
@@ -11,15 +17,6 @@ const peakBytesMax = 500 * mib
 const bulk = topic('bulk', { codec: 'bytes' })
 const live = topic('live', { codec: 'bytes' })
 const patiently = { timeout: 1_200_000, interval: 1000 }
-
-/** Calls `send` `count` times, with at most `atOnce` calls in progress. It stops early when one returns false. */
-async function repeat(count: number, atOnce: number, send: () => Promise<unknown>): Promise<void> {
-  let left = count
-  const sender = async (): Promise<void> => {
-    while (left-- > 0) if ((await send()) === false) left = 0
-  }
-  await Promise.all(Array.from({ length: atOnce }, sender))
-}
 
 /** Sends and consumes up to 2,000 records of 1 KiB a second. The returned function stops, and checks that all arrived. */
 async function startLoad(client: Client): Promise<() => Promise<number>> {
@@ -44,15 +41,6 @@ async function startLoad(client: Client): Promise<() => Promise<number>> {
   }
 }
 
-/** Returns true if every partition of `bulk` has three reachable replicas, all of which have every record. */
-async function isReplicated(client: Client, records: number): Promise<boolean> {
-  const { partitionStates } = await client.admin.describeTopic(bulk)
-  const ends = partitionStates.flatMap(({ replicas }) =>
-    replicas.map((replica) => (replica.role === 'unreachable' ? Number.NaN : replica.endOffset)),
-  )
-  return ends.reduce((sum, end) => sum + end, 0) === 3 * records
-}
-
 test(
   'with 5 GiB on each node, one node catches up and another is replaced under load, within 500 MiB each',
   needs('cgroup'),
@@ -69,12 +57,12 @@ test(
 
     const stopLoad = await startLoad(client)
     await cluster.restart('n3')
-    await expect.poll(() => isReplicated(client, records), patiently).toBe(true)
+    await expect.poll(() => isReplicated(client, [bulk.name], records), patiently).toBe(true)
     const peaks = new Map([['n2 before it was lost', peakMemoryBytes(cluster.node('n2'))]])
     await expect.poll(() => cluster.canStop('n2'), patiently).toBe(true)
     await cluster.node('n2').kill()
     await cluster.replaceNode('n2')
-    await expect.poll(() => isReplicated(client, records), patiently).toBe(true)
+    await expect.poll(() => isReplicated(client, [bulk.name], records), patiently).toBe(true)
     await expect.poll(() => cluster.canStop('n1'), patiently).toBe(true)
     const sent = await stopLoad()
 
