@@ -270,6 +270,24 @@ describe('the moves of many logs', () => {
     expect(node.simulation.nowMs - nowMs).toBeLessThan(150)
   })
 
+  test('are left for the next start if they have not begun when the node stops', () => {
+    const { node, begun } = filled('spread-restart')
+    const stored = () => keys.map((key) => hashes(node.readAll(key)))
+    const before = stored()
+    node.run(100)
+    const begunBefore = begun()
+    expect(begunBefore).toBeGreaterThan(0)
+    node.wait((done) => node.storage.close(done))
+    // Two moves may already be waiting for their turn.
+    expect(begun()).toBeLessThanOrEqual(begunBefore + 2)
+    const left = keys.length - moved(node)
+
+    node.crash('power').open()
+    for (const key of keys) node.log(key).commit(1)
+    expect(moved(node.run(2000))).toBe(left)
+    expect(stored()).toEqual(before)
+  })
+
   test('all start within 5 seconds, however many there are', () => {
     let nowMs = 0
     const pacer = new MovePacer({

@@ -272,9 +272,13 @@ export class SegmentActor implements Actor<SegmentMessage> {
     const waiting = [...logs]
     const options = this.#moveOptions
     const whenDue = this.#pacer.beginJob(logs.length, this.#options.settings.walFileBytes)
+    let moveCount = logs.length
     const ended = (outcome: MoveOutcome): void => {
       outcomes.push(outcome)
-      if (outcomes.length === logs.length) this.#moved(outcomes)
+      // A stopping node drops the moves that have not begun, because thousands of them would delay its exit by many
+      // seconds. Their entries are safe in the WAL, and move after the next start.
+      if (this.#closing !== undefined) moveCount -= waiting.splice(0).length
+      if (outcomes.length === moveCount) this.#moved(outcomes)
       else startNext()
     }
     const startNext = (): void => {
