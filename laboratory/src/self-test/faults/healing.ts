@@ -5,7 +5,6 @@
 import type { Random } from '@quorate/actors'
 import type { ClusterStatus } from '@quorate/protocol'
 import type { FaultAtlas } from '../../simulator/cluster/atlas.ts'
-import type { ShardWait } from '../../simulator/cluster/cluster.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
 import type { MembershipFaults } from './membership.ts'
 
@@ -63,22 +62,6 @@ export function bridgeOf(
   const node = candidates.find((each) => each === leader) ?? candidates[0]
   const isMinority = nodes.length === 5 && away.size === 2
   return isMinority && node !== undefined && peer !== undefined ? { node, peer } : undefined
-}
-
-/**
- * Returns the shards that have reported since `sinceMs` that they wait for a node in `returnable`. Even a
- * majority may have to wait: if a crash tore the last WAL batch of one of its nodes, only the absent nodes
- * know whether that batch was committed.
- */
-export function shardsWaiting(
-  waits: readonly ShardWait[],
-  sinceMs: number,
-  returnable: ReadonlySet<string>,
-): ReadonlySet<string> {
-  const named = waits.filter(
-    ({ atMs, nodes }) => atMs >= sinceMs && nodes.some((node) => returnable.has(node)),
-  )
-  return new Set(named.map(({ group: shard }) => shard))
 }
 
 export interface Expected {

@@ -7,6 +7,7 @@
 // - It stops a removed node once the others have forgotten it, as `remove-node` instructs. The node
 //   would otherwise answer with stale data.
 // - It replaces nodes that lost their disks if too few are left for a leaving node's replicas.
+// A replacement can hide a liveness bug, so needed-nodes.ts must confirm each of these three causes.
 
 import { metadataKey } from '@quorate/node/storage/log/log-entry'
 import type { ClusterStatus } from '@quorate/protocol'
@@ -14,6 +15,7 @@ import type { FaultAtlas } from '../../simulator/cluster/atlas.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { SimulatedClient } from '../clients/simulated-client.ts'
 import type { MembershipFaults } from './membership.ts'
+import type { NeededNodes } from './needed-nodes.ts'
 
 const tickMs = 1_000
 const statusOptions = { deadlineMs: 5_000, repeatable: true }
@@ -22,15 +24,22 @@ export class Operator {
   readonly #cluster: SimulatedCluster
   readonly #atlas: FaultAtlas
   readonly #membership: MembershipFaults
+  readonly #needed: NeededNodes
   #isTickDue = false
   #client: SimulatedClient | undefined
   /** The node to which `#client` is connected. */
   #asked: string | undefined
 
-  constructor(cluster: SimulatedCluster, atlas: FaultAtlas, membership: MembershipFaults) {
+  constructor(
+    cluster: SimulatedCluster,
+    atlas: FaultAtlas,
+    membership: MembershipFaults,
+    needed: NeededNodes,
+  ) {
     this.#cluster = cluster
     this.#atlas = atlas
     this.#membership = membership
+    this.#needed = needed
   }
 
   /** Starts watching for shards that wait for lost nodes, and for removed nodes that must be stopped. */
@@ -71,10 +80,8 @@ export class Operator {
     const leave = new Set(leaving.map(({ node }) => node))
     const staying = nodes.map(({ node }) => node).filter((name) => !leave.has(name))
     const there = staying.filter((name) => !this.#cluster.away.has(name))
-    if (there.length >= this.#membership.nodesNeeded) return
-    for (const name of staying) {
-      if (this.#atlas.out.has(name)) this.#membership.bringBack(this.#cluster.node(name))
-    }
+    if (there.length >= this.#membership.nodesNeeded || !this.#needed.lacksMoveTarget()) return
+    for (const name of staying) if (this.#atlas.out.has(name)) this.#replace(name, 'a leaving node')
   }
 
   #clientOfLeader(): SimulatedClient | undefined {
@@ -100,21 +107,33 @@ export class Operator {
 
   #tick(): void {
     const { out } = this.#atlas
+    const { leaving } = this.#membership
     const { byGroup: byShard, ofChanges } = this.#cluster.openWaits
-    for (const name of [...ofChanges.values()].flat()) {
-      // A leaving node needs no replacement, because its replicas move elsewhere.
-      if (!out.has(name) || this.#membership.leaving.has(name)) continue
-      this.#membership.bringBack(this.#cluster.node(name))
-      this.#tickSoon()
-    }
-    for (const [shard, nodes] of byShard) {
+    for (const [shard, nodes] of ofChanges) {
       for (const name of nodes) {
-        if (!out.has(name)) continue
-        const leaves = this.#membership.leaving.has(name)
-        if (shard === metadataKey || leaves) this.#membership.giveUp(name)
-        if (!leaves) this.#membership.bringBack(this.#cluster.node(name))
+        // A leaving node needs no replacement, because its replicas move elsewhere.
+        if (!out.has(name) || leaving.has(name)) continue
+        if (!this.#needed.forMove(shard).includes(name)) continue
+        this.#replace(name, 'a move')
         this.#tickSoon()
       }
     }
+    const waiting = [...byShard].filter(([, nodes]) => nodes.some((name) => out.has(name)))
+    const undecidable = waiting.length === 0 ? [] : this.#needed.undecidableShards()
+    for (const [shard, nodes] of waiting) {
+      if (!undecidable.includes(shard)) continue
+      for (const name of nodes.filter((each) => out.has(each))) {
+        if (shard === metadataKey || leaving.has(name)) this.#membership.giveUp(name)
+        if (!leaving.has(name)) this.#replace(name, shard)
+        this.#tickSoon()
+      }
+    }
+  }
+
+  /** Replaces a node that lost its disk. `waiting` tells the trace what needs the node. */
+  #replace(name: string, waiting: string): void {
+    if (this.#cluster.away.has(name))
+      this.#cluster.trace('called-back', { nodes: [name], waiting: [waiting] })
+    this.#membership.bringBack(this.#cluster.node(name))
   }
 }

@@ -20,12 +20,10 @@ export interface FeatureContext {
   /** The hooks of the features that are listed before this one and take part in the run. */
   readonly earlier: readonly FeatureHooks[]
   /**
-   * Starts or replaces the absent nodes, because the feature level rises only while all nodes are connected. Returns
-   * true if any were absent and the cluster is healthy with them.
+   * Starts or replaces the absent nodes if the cluster is below the feature level `level`, because the level rises only
+   * while all nodes are connected. Returns true if it did, and the cluster is healthy with them.
    */
-  finishUpgrade(): boolean
-  /** Starts the absent nodes if a shard that the feature needs reports that it waits for one. Returns whether it did. */
-  startNodesFor(isNeeded: (shard: string) => boolean): boolean
+  finishUpgrade(level: number): boolean
 }
 
 /**

@@ -2,6 +2,7 @@
 // the steps that affect members, groups and their topic. At the end it waits until every record is
 // settled or is in the dead-letter queue. checkers/group-ledger.ts checks what happens meanwhile. A
 // plan without groups has no consumers.
+import { heldLevel } from '@quorate/node/limits/level'
 import { apiSubject, type DeadLettersTaken, type Verb } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import { GroupWitness } from '../../simulator/cluster/group-witness.ts'
@@ -38,7 +39,7 @@ class GroupTraffic implements FeatureHooks {
   readonly finish: Phase = ['groups do not settle after healing', () => this.#finish()]
   readonly #cluster: SimulatedCluster
   readonly #workload: Workload
-  readonly #finishUpgrade: () => boolean
+  readonly #finishUpgrade: (level: number) => boolean
   readonly #works: readonly GroupWork[]
   readonly #members: readonly SimulatedMember[]
   #wasPaused = false
@@ -110,7 +111,7 @@ class GroupTraffic implements FeatureHooks {
     if (open.length === 0 || this.#cluster.violated) return open
     // The groups may have processed all records, while the feature level is too low for a dead-letter queue.
     const needsUpgrade = !witness.canMoveDeadLetters && witness.ledger.unsettled().length === 0
-    return needsUpgrade && this.#finishUpgrade() ? this.#settleAll(witness) : open
+    return needsUpgrade && this.#finishUpgrade(heldLevel) ? this.#settleAll(witness) : open
   }
 
   /** Waits for as long as the groups make progress, and returns what remains unsettled. */

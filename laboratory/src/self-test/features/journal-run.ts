@@ -13,6 +13,7 @@ import { unpackPoint } from '@quorate/backup/journal/unpack'
 import { verifyBackup, verifyPoint } from '@quorate/backup/replay/verify'
 import type { SalvageOptions } from '@quorate/backup/salvage/salvage'
 import { shardKey } from '@quorate/node/storage/log/log-entry'
+import { backupLevel } from '@quorate/protocol/private'
 import { BackupWitness } from '../../simulator/cluster/backup-witness.ts'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
 import {
@@ -173,7 +174,7 @@ class SimulatedJournal implements FeatureHooks {
   /** Waits until every command has stored a new point, and then lets each store its last one. */
   #finish(): string[] {
     const cluster = this.#cluster
-    if (!this.witness.hasLevel) this.#context.finishUpgrade()
+    this.#context.finishUpgrade(backupLevel)
     const isWhole = cluster.away.size === 0
     const since = this.witness.now().number
     const late = (): JournalCommand | undefined =>

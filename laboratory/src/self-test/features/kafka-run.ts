@@ -49,9 +49,7 @@ export class KafkaRun implements FeatureHooks {
   readonly #tally: Record<string, number> = {}
   readonly #stage: KafkaStage
   readonly #workload: Workload
-  /** Starts the absent nodes if `$kafka` reports that it waits for one of them, and returns whether it did. */
-  readonly #unblock: () => boolean
-  readonly #finishUpgrade: () => boolean
+  readonly #finishUpgrade: (level: number) => boolean
   /** The positions of the nodes whose process is limited to the feature level before the consumer protocol. */
   readonly #oldNodes = new Set<number>()
   #hasStarted = false
@@ -64,10 +62,7 @@ export class KafkaRun implements FeatureHooks {
   /** The time by which all delayed requests have been sent. */
   #quietAtMs = 0
 
-  constructor(
-    { cluster, workload, startNodesFor, finishUpgrade }: FeatureContext,
-    plan: PlanKafka,
-  ) {
+  constructor({ cluster, workload, finishUpgrade }: FeatureContext, plan: PlanKafka) {
     this.#finishUpgrade = finishUpgrade
     this.witness = cluster.witness(KafkaWitness)
     const count = (what: string): void => {
@@ -75,7 +70,6 @@ export class KafkaRun implements FeatureHooks {
     }
     this.#stage = { cluster, plan, count, recorder: intoHistory(cluster, workload), isCalm: false }
     this.#workload = workload
-    this.#unblock = () => startNodesFor((shard) => this.witness.isCoordinatorShard(shard))
     this.#traffic = new KafkaTraffic(this.#stage, workload.reader)
     this.#transactions =
       plan.transactions &&
@@ -122,12 +116,12 @@ export class KafkaRun implements FeatureHooks {
     if (cluster.plan.consumerProtocol && !this.witness.hasReached(sizeLevel)) this.#upgrade()
     this.#traffic.sendLast()
     this.#traffic.awaitReaders()
-    this.#traffic.awaitGroups(0, this.#unblock)
+    this.#traffic.awaitGroups(0)
     if (plan.latePerMille > 0)
       cluster.waitUntil(() => false, Math.max(0, this.#quietAtMs - cluster.simulation.nowMs))
     this.#traffic.awaitGroups(finalLag)
     this.#traffic.suspend()
-    this.#transactions?.finish(this.#unblock)
+    this.#transactions?.finish()
     return !cluster.violated
   }
 
@@ -197,7 +191,7 @@ export class KafkaRun implements FeatureHooks {
 
   /** Restarts the nodes that keep the cluster below the feature level of the consumer protocol. */
   #upgrade(): void {
-    this.#finishUpgrade()
+    this.#finishUpgrade(sizeLevel)
     for (const number of [...this.#oldNodes]) {
       const node = this.#stage.cluster.nodes[number]!
       node.crash('kill')

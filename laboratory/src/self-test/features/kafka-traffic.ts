@@ -120,14 +120,11 @@ export class KafkaTraffic {
     this.#awaitFinished(() => this.#unread())
   }
 
-  /**
-   * Waits until the groups have committed all but `commitLag` records of each partition, and their lag shows that. At the
-   * time limit it calls `unblock`, and waits once more if that returns true.
-   */
-  awaitGroups(commitLag: number, unblock?: () => boolean): void {
+  /** Waits until the groups have committed all but `commitLag` records of each partition, and their lag shows that. */
+  awaitGroups(commitLag: number): void {
     for (const group of this.groups) group.commitLag = commitLag
-    this.#awaitConvergence(unblock)
-    for (const group of this.groups) this.#awaitFinished(() => this.#uncommitted(group), unblock)
+    this.#awaitConvergence()
+    for (const group of this.groups) this.#awaitFinished(() => this.#uncommitted(group))
   }
 
   /** Disconnects all clients. The members do not leave their groups. */
@@ -222,7 +219,7 @@ export class KafkaTraffic {
   }
 
   /** Waits until the group of the consumer protocol has converged, unless its last deploy makes it a classic group. */
-  #awaitConvergence(unblock?: () => boolean): void {
+  #awaitConvergence(): void {
     if (this.#consumers === undefined || this.#consumers.deploys.endsClassic) return
     const [{ group, deploys }, auditor] = [this.#consumers, this.#auditor]
     this.#awaitFinished(function* () {
@@ -232,7 +229,7 @@ export class KafkaTraffic {
         : 'it cannot be described'
       if (reason === undefined) auditor.stage.count('converged groups')
       return reason && `group ${group.name} does not converge: ${reason}`
-    }, unblock)
+    })
   }
 
   /** Describes the first partition with an unexpected committed offset, or an unexpected lag in `group describe`. */
@@ -261,22 +258,21 @@ export class KafkaTraffic {
   }
 
   /** Polls `search` until it finds no unfinished work. At the time limit, its last result becomes a violation. */
-  #awaitFinished(search: () => Task<string | undefined>, unblock?: () => boolean): void {
+  #awaitFinished(search: () => Task<string | undefined>): void {
     let open: string | undefined = 'the auditor gets no answer'
     function* poll(): Task {
       for (open = yield* search(); open !== undefined; open = yield* search()) yield* sleep(pollMs)
     }
-    this.#await(poll(), () => open, unblock)
+    this.#await(poll(), () => open)
   }
 
-  #await(task: Task<unknown>, failure: () => string | undefined, unblock?: () => boolean): void {
+  #await(task: Task<unknown>, failure: () => string | undefined): void {
     const { cluster } = this.#stage
     let isDone = false
     this.#auditor.run(task, () => {
       isDone = true
     })
-    const wait = () => cluster.waitUntil(() => isDone, finishMs) || cluster.violated
-    if (wait() || (unblock?.() === true && wait())) return
+    if (cluster.waitUntil(() => isDone, finishMs) || cluster.violated) return
     cluster.alarms.push(`Kafka clients do not finish: ${failure()}`)
   }
 }

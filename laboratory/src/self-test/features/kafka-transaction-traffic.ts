@@ -95,13 +95,13 @@ export class KafkaTransactionTraffic {
   }
 
   /** Checks that each transactional id can commit in the healed cluster, and that all commits take full effect. */
-  finish(unblock: () => boolean): void {
+  finish(): void {
     const { cluster } = this.#stage
     const client = this.#client('last-producer', this.#stage, this.#process)
     // After a large jump of the clock, the deadlines of new transactions count as passed for a while.
     const hasJumps = cluster.plan.steps.some(({ fault }) => /^\w+-clock$/.test(fault))
     const withinMs = finishMs + (hasJumps ? limits.deadlineAheadMsMax + limits.commitMemoryMs : 0)
-    this.#await(client, this.#commitEach(client, this.#ledger), withinMs, unblock)
+    this.#await(client, this.#commitEach(client, this.#ledger), withinMs)
     for (const each of this.#clients.splice(0)) each.close()
     const ledger = this.#ledger
     if (!cluster.violated && !cluster.waitUntil(() => ledger.incomplete() === undefined, finishMs))
@@ -231,18 +231,13 @@ export class KafkaTransactionTraffic {
     }
   }
 
-  #await(
-    client: SimulatedKafkaClient,
-    task: Task,
-    withinMs: number,
-    unblock?: () => boolean,
-  ): void {
+  #await(client: SimulatedKafkaClient, task: Task, withinMs: number): void {
     const { cluster } = client.stage
     let isDone = false
     client.run(task, () => {
       isDone = true
     })
-    const wait = () => cluster.waitUntil(() => isDone, withinMs) || cluster.violated
-    if (!wait() && !(unblock?.() === true && wait())) client.report('does not finish')
+    if (!cluster.waitUntil(() => isDone, withinMs) && !cluster.violated)
+      client.report('does not finish')
   }
 }

@@ -51,7 +51,7 @@ class TimerTraffic implements FeatureHooks {
   readonly finish: Phase = ['timers do not settle after healing', () => this.#finish()]
   readonly #cluster: SimulatedCluster
   readonly #workload: Workload
-  readonly #finishUpgrade: () => boolean
+  readonly #finishUpgrade: (level: number) => boolean
   readonly #commons: SenderCommons = {
     rows: new Map(),
     definitions: new Map(),
@@ -126,7 +126,7 @@ class TimerTraffic implements FeatureHooks {
 
   /** Lets a healed cluster finish its timers, and returns all violations. */
   #finish(): string[] {
-    if (!this.witness.hasReached(timersLevel)) this.#finishUpgrade()
+    this.#finishUpgrade(timersLevel)
     const { simulation, plan } = this.#cluster
     const untilMs = simulation.nowMs + settleMs
     const healthyMs = this.witness.trueMs

@@ -3,9 +3,13 @@
 import { eventClass } from '@quorate/actors/testing'
 import type { ClusterStatus } from '@quorate/protocol'
 import type { SimulatedCluster } from '../../simulator/cluster/cluster.ts'
+import type { Damages } from '../../simulator/cluster/damage.ts'
+import { aim } from '../../simulator/cluster/targets.ts'
 import { ZoneWitness } from '../../simulator/cluster/zone-witness.ts'
 import type { Plan, Step } from '../../simulator/plan/plan.ts'
+import { parseTarget } from '../../simulator/plan/target-grammar.ts'
 import { isChange } from '../faults/membership.ts'
+import { undecidableShards } from '../faults/torn-writes.ts'
 import type { Workload } from '../workloads/workload.ts'
 import type {
   Feature,
@@ -30,14 +34,16 @@ class ZoneChecks implements FeatureHooks {
   readonly witness: ZoneWitness
   readonly finish: Phase = ['rebalancing does not spread over the zones', () => this.#spread()]
   readonly #cluster: SimulatedCluster
+  readonly #damages: Damages
   readonly #workload: Workload
   readonly #leaving: ReadonlySet<string>
   /** The number of outages in which every partition has acknowledged a write. */
   #survived = 0
 
-  constructor({ cluster, workload, leaving }: FeatureContext) {
+  constructor({ cluster, damages, workload, leaving }: FeatureContext) {
     this.witness = cluster.witness(ZoneWitness)
     this.#cluster = cluster
+    this.#damages = damages
     this.#workload = workload
     this.#leaving = leaving
   }
@@ -65,7 +71,7 @@ class ZoneChecks implements FeatureHooks {
         const probes = this.#workload.sends.slice(from)
         simulation.at(endMs - 1, eventClass.fault, () => {
           const stopped = [...probes.keys()].filter((at) => probes[at]!.outcome !== 'acked')
-          const excused = this.#cluster.leaderlessAfterTornWrite()
+          const excused = stopped.length === 0 ? [] : this.#undecidableWithout(target)
           const failed = stopped.filter((at) => !excused.includes(this.#cluster.keyOf(at) ?? ''))
           if (stopped.length === 0) this.#survived += 1
           if (failed.length > 0 && isOnlyFault)
@@ -77,6 +83,13 @@ class ZoneChecks implements FeatureHooks {
 
   counters(): FeatureCounters {
     return { zoneOutages: this.#survived }
+  }
+
+  /** Returns the shards with a torn write that only a node of the lost zone can decide. */
+  #undecidableWithout(zone: string): string[] {
+    const lost = aim(parseTarget(zone)!, this.#cluster).nodes
+    const present = this.#cluster.nodes.filter(({ name }) => !lost.includes(name))
+    return undecidableShards(present, this.#damages)
   }
 
   /** Rebalances the cluster, and waits until it has finished and names no avoidable risk. */

@@ -126,7 +126,7 @@ export class FinalChecks {
   /**
    * Waits until all membership changes are done, every node is up, and no replica is missing or lagging.
    * Nodes that stay down or have been removed are ignored. If a replica is still moving at the time limit, it
-   * calls `unblock`, and waits once more if that returns true.
+   * calls `unblock`, and waits again for as long as that returns true.
    */
   becomeHealthy(membership: MembershipFaults, unblock?: () => boolean): boolean {
     const { reader } = this.#workload
@@ -146,7 +146,8 @@ export class FinalChecks {
     }
     ask()
     const wait = () => this.#cluster.waitUntil(() => problems.length === 0, healthyMs)
-    const isHealthy = wait() || (isMoving && unblock?.() === true && wait())
+    let isHealthy = wait()
+    while (!isHealthy && isMoving && unblock?.() === true) isHealthy = wait()
     if (!isHealthy) {
       this.#reportOverdue(problems)
       return false

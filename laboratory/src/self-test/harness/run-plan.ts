@@ -10,8 +10,9 @@ import { SimulatedCluster, type Trace } from '../../simulator/cluster/cluster.ts
 import { Damages } from '../../simulator/cluster/damage.ts'
 import type { Plan } from '../../simulator/plan/plan.ts'
 import { Faults } from '../faults/faults.ts'
-import { type Bridge, bridgeOf, shardsWaiting, staysAway } from '../faults/healing.ts'
+import { type Bridge, bridgeOf, staysAway } from '../faults/healing.ts'
 import { isChange, MembershipFaults } from '../faults/membership.ts'
+import { NeededNodes } from '../faults/needed-nodes.ts'
 import { Operator } from '../faults/operator.ts'
 import { allFeatures } from '../features/all-features.ts'
 import type {
@@ -25,6 +26,7 @@ import type {
 import type { PublishedCounters } from '../features/published-counters.ts'
 import { TopicUnderTest } from '../workloads/topic-under-test.ts'
 import { Workload } from '../workloads/workload.ts'
+import { AbsentNodes, reportWaitMs } from './absent-nodes.ts'
 import { FinalChecks, settleMs } from './final-checks.ts'
 import { QuietDay } from './quiet-day.ts'
 import type { RunResult } from './run-result.ts'
@@ -38,8 +40,6 @@ const formMs = 60_000
  */
 const orphanMs = 8_000
 const orphanPollMs = 100
-/** Within this time, a shard with a torn write elects a leader or reports the node that it waits for. */
-const reportWaitMs = 15_000
 
 /** A result lists at most this many violations, because further ones rarely add anything. */
 const violationsMax = 10
@@ -70,11 +70,11 @@ class Run {
   readonly #day: QuietDay
   readonly #membership: MembershipFaults
   readonly #operator: Operator
+  readonly #absent: AbsentNodes
   readonly #topic: TopicUnderTest
   readonly #violations: string[] = []
   readonly #checks: FinalChecks
   #startMs = 0
-  #healedAtMs = 0
 
   constructor(plan: Plan, features: FeatureList, tables: TableLimits, trace: Trace | undefined) {
     this.#tables = tables
@@ -84,9 +84,12 @@ class Run {
     this.#workload = new Workload(this.#cluster)
     this.#topic = new TopicUnderTest(this.#cluster, this.#workload.reader)
     this.#membership = new MembershipFaults(this.#cluster, this.#damages, this.#workload.reader)
-    this.#operator = new Operator(this.#cluster, this.#damages.atlas, this.#membership)
+    const needed = new NeededNodes(this.#cluster, this.#damages)
+    this.#operator = new Operator(this.#cluster, this.#damages.atlas, this.#membership, needed)
     this.#first = features.first
     for (const feature of features.all) this.#add(feature)
+    // This witness comes last, because some witnesses of features pass nothing on to earlier ones.
+    this.#cluster.attach({ witness: needed })
     this.#faults = new Faults(
       this.#cluster,
       this.#damages,
@@ -94,6 +97,13 @@ class Run {
       this.#workload,
       this.#hooks(),
     )
+    this.#absent = new AbsentNodes({
+      cluster: this.#cluster,
+      damages: this.#damages,
+      faults: this.#faults,
+      membership: this.#membership,
+      needed,
+    })
     this.#day = new QuietDay(this.#cluster, this.#workload.reader, this.#topic)
     this.#checks = new FinalChecks(
       this.#cluster,
@@ -126,9 +136,8 @@ class Run {
       damages: this.#damages,
       leaving: this.#membership.leaving,
       earlier: this.#hooks(),
-      finishUpgrade: () => this.#finishUpgrade(),
-      startNodesFor: (isNeeded) =>
-        [...this.#waiting()].some(isNeeded) && this.#callBack(() => true, 0),
+      finishUpgrade: (level) =>
+        this.#absent.startForLevel(level) && this.#checks.becomeHealthy(this.#membership),
     })
     if (hooks === undefined) return
     this.#features.set(feature, hooks)
@@ -165,23 +174,20 @@ class Run {
       if (this.#violations.length === 0) this.#violations.push(...(hooks.conclude?.() ?? []))
   }
 
-  /** Counts the damage as more than a cluster must survive if a torn write stays undecidable with all nodes running. */
+  /** Counts the damage as more than a cluster must survive if a torn write stays undecidable with all its voters running. */
   #noteUndecidable(): void {
     if (this.#damages.beyond.length > 0 || this.#damages.undecidable().length === 0) return
-    this.#callBack(() => this.#cluster.undecidedTornWrites().length === 0, reportWaitMs)
+    this.#absent.startForTornWrites([])
+    this.#cluster.waitUntil(() => this.#cluster.undecidedTornWrites().length === 0, reportWaitMs)
     this.#damages.beyond.push(...this.#damages.undecidable())
   }
 
   #passWithin(): void {
     const phases: readonly Phase[] = [
-      [
-        'partitions take no writes after healing',
-        () => this.#checks.serve() || this.#serveWithAll(),
-      ],
-      ['', () => this.#startAwaitedNodes()],
+      ['partitions take no writes after healing', () => this.#serve()],
       [
         'the cluster does not become healthy after healing',
-        () => this.#checks.becomeHealthy(this.#membership, () => this.#startMoveTargets()),
+        () => this.#checks.becomeHealthy(this.#membership, () => this.#absent.startForMoves()),
       ],
       ...this.#hooks('finish').flatMap(({ finish }) => (finish ? [finish] : [])),
       ['replicas do not become equal after healing', () => this.#checks.becomeEqual()],
@@ -199,51 +205,13 @@ class Run {
   }
 
   /**
-   * Starts the absent nodes if any shard reports that it waits for one after a torn write. The later phases also need the
-   * topics of timers, transactions and dead letters. A shard that stops without such a report makes those phases fail.
+   * Checks that every partition accepts a write, and checks again if a torn write needs an absent node. That applies to a
+   * torn write in any shard, because later phases also need the topics of timers, transactions and Kafka groups.
    */
-  #startAwaitedNodes(): true {
-    const cluster = this.#cluster
-    const isDecided = () => cluster.leaderlessAfterTornWrite().length === 0
-    if (cluster.away.size === 0 || isDecided()) return true
-    const isWaiting = () =>
-      cluster.leaderlessAfterTornWrite().some((shard) => this.#waiting().has(shard))
-    cluster.waitUntil(() => isDecided() || isWaiting(), reportWaitMs)
-    if (isWaiting()) this.#callBack(isDecided, reportWaitMs)
-    return true
-  }
-
-  /**
-   * Restarts the stopped nodes that block a replica move, as reported by the event `membership.waiting`. Returns false
-   * if there are none.
-   */
-  #startMoveTargets(): boolean {
-    const { away, openWaits } = this.#cluster
-    const named = new Set([...openWaits.ofChanges.values()].flat())
-    const canReturn = (node: string) =>
-      !this.#damages.atlas.out.has(node) && !this.#membership.leaving.has(node)
-    const nodes = [...away].filter((node) => named.has(node) && canReturn(node))
-    if (nodes.length === 0) return false
-    this.#restart(nodes, ['a move'])
-    return true
-  }
-
-  /** Restarts nodes that were kept down, except those too damaged to start. `waiting` tells the trace what needs them. */
-  #restart(nodes: readonly string[], waiting: readonly string[]): void {
-    const { out } = this.#damages.atlas
-    this.#cluster.trace('called-back', { nodes, waiting })
-    const staysDown = (node: string) => out.has(node) || !nodes.includes(node)
-    this.#cluster.away = new Set([...this.#cluster.away].filter(staysDown))
-    this.#faults.healAll(this.#cluster.away)
-  }
-
-  #finishUpgrade(): boolean {
-    const absent = [...this.#cluster.away].filter((node) => !this.#membership.leaving.has(node))
-    if (absent.length === 0) return false
-    const lost = absent.filter((node) => this.#damages.atlas.out.has(node))
-    this.#restart(absent, ['the feature level'])
-    for (const node of lost) this.#membership.bringBack(this.#cluster.node(node))
-    return this.#checks.becomeHealthy(this.#membership)
+  #serve(): boolean {
+    const serves = this.#checks.serve()
+    const stalled = [...this.#checks.stopped].map((each) => this.#cluster.keyOf(each) ?? '')
+    return this.#absent.startForTornWrites(stalled) ? this.#checks.serve() : serves
   }
 
   /**
@@ -327,7 +295,6 @@ class Run {
   #settle(): boolean {
     const away = this.#chooseAway()
     this.#cluster.away = away
-    this.#healedAtMs = this.#cluster.simulation.nowMs
     this.#faults.healAll(away, this.#chooseBridge(away))
     if (this.#damages.beyond.length === 0) this.#operator.begin()
     const lasting = this.#faults.lasting(away)
@@ -340,8 +307,9 @@ class Run {
     const settled = () =>
       this.#workload.unsettled === 0 && this.#areFeaturesReadyFor('checks') && this.#membership.idle
     const withinMs = deliveryTimeoutMs + settleMs
-    if (this.#cluster.waitUntil(settled, withinMs)) return true
-    return this.#waiting().has(metadataKey) && this.#callBack(settled, withinMs)
+    const wait = () => this.#cluster.waitUntil(settled, withinMs)
+    // Sends time out, but requests that change the metadata are repeated until the metadata log has a leader.
+    return wait() || (this.#absent.startForTornWrites([metadataKey]) && wait())
   }
 
   /** Waits until every stream that has lost its other end has closed, and reports those that stay open. */
@@ -357,33 +325,6 @@ class Run {
     for (const { host } of orphans) {
       this.#violations.push(`a stream at ${host} stays open after its other end has gone`)
     }
-  }
-
-  /** Returns the shards that report waiting for a node that is away but could come back. */
-  #waiting(): ReadonlySet<string> {
-    const { away, waits } = this.#cluster
-    const { out } = this.#damages.atlas
-    const returnable = new Set([...away].filter((node) => !out.has(node)))
-    return shardsWaiting(waits, this.#healedAtMs, returnable)
-  }
-
-  /** Starts every absent node that can still run, and waits for `done`. */
-  #callBack(done: () => boolean, withinMs: number): boolean {
-    const { simulation, away } = this.#cluster
-    simulation.note('called back')
-    this.#restart([...away], [...this.#waiting()])
-    return this.#cluster.waitUntil(done, withinMs)
-  }
-
-  /**
-   * Starts the absent nodes and checks again that every partition accepts a write. Returns false without
-   * doing so unless the metadata log or all stopped partitions are waiting for those nodes.
-   */
-  #serveWithAll(): boolean {
-    const waiting = this.#waiting()
-    const isExcused = (partition: number) => waiting.has(this.#cluster.keyOf(partition) ?? '')
-    const all = waiting.has(metadataKey) || [...this.#checks.stopped].every(isExcused)
-    return waiting.size > 0 && all && this.#callBack(() => true, 0) && this.#checks.serve()
   }
 
   #chooseAway(): ReadonlySet<string> {

@@ -149,6 +149,16 @@ export function intactCopies(image: DiskImage, folder: string): IntactCopies {
   return { incarnation, identities, hasSecret, manifest: copies, walFiles, node, wal, replicas }
 }
 
+/** Returns the term of each entry that the WAL lists, intact or not, by the replica's directory name and then by index. */
+export function termsInWal(
+  image: DiskImage,
+  folder: string,
+): ReadonlyMap<string, ReadonlyMap<number, number>> {
+  const { manifest } = newestManifest(image, folder)
+  const { replicas } = readIntactWal(image, folder, manifest?.walFiles ?? [])
+  return new Map([...replicas].map(([name, { known }]) => [name, known]))
+}
+
 function newestManifest(
   image: DiskImage,
   folder: string,
@@ -195,7 +205,7 @@ function replicaOf(
   for (const [index, chain] of written?.entries ?? []) {
     if (index > settled) entries.set(index, chain)
   }
-  for (const index of written?.known ?? []) known.add(index)
+  for (const index of written?.known.keys() ?? []) known.add(index)
   const from = start.index
   return {
     group: shard,
@@ -244,7 +254,8 @@ export interface WrittenReplica {
   readonly entries: ReadonlyMap<number, string>
   /** The entries that change the Raft configuration, by index. */
   readonly configurations: ReadonlyMap<number, LogEntry>
-  readonly known: ReadonlySet<number>
+  /** The term of each entry that the WAL lists, by index, whether or not the entry is intact. */
+  readonly known: ReadonlyMap<number, number>
 }
 
 interface Batch {
@@ -326,7 +337,7 @@ function readFile(bytes: Uint8Array | undefined, number: number): FoundFile | un
 interface Played {
   readonly entries: Map<number, string>
   readonly configurations: Map<number, LogEntry>
-  readonly known: Set<number>
+  readonly known: Map<number, number>
 }
 
 /** `payload` holds the record's entries. For a reference, it is the whole segment file. */
@@ -338,7 +349,7 @@ function play(
   const name = replicaName(record)
   let played = replicas.get(name)
   if (played === undefined) {
-    played = { entries: new Map(), configurations: new Map(), known: new Set() }
+    played = { entries: new Map(), configurations: new Map(), known: new Map() }
     replicas.set(name, played)
   }
   if (record.kind === RecordKind.dropReplica || record.kind === RecordKind.resetToSnapshot) {
@@ -350,7 +361,8 @@ function play(
     return
   }
   if (!record.copied) cutFrom(played, record.index)
-  for (let count = 0; count < record.count; count += 1) played.known.add(record.index + count)
+  for (let count = 0; count < record.count; count += 1)
+    played.known.set(record.index + count, record.term)
   if (payload !== undefined) playEntries(played, record, payload)
 }
 
@@ -376,7 +388,7 @@ function playEntries(played: Played, record: DirectoryRecord, payload: Uint8Arra
 function cutFrom({ entries, configurations, known }: Played, index: number): void {
   for (const each of configurations.keys()) if (each >= index) configurations.delete(each)
   for (const each of entries.keys()) if (each >= index) entries.delete(each)
-  for (const each of known) if (each >= index) known.delete(each)
+  for (const each of known.keys()) if (each >= index) known.delete(each)
 }
 
 export type FolderIdentity = WalIdentity
