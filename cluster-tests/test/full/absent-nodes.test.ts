@@ -4,6 +4,7 @@ import { NeededNodes } from '@quorate/laboratory/self-test/faults/needed-nodes'
 import { allFeatures } from '@quorate/laboratory/self-test/features/all-features'
 import type { Feature } from '@quorate/laboratory/self-test/features/feature'
 import { runWithFeatures } from '@quorate/laboratory/self-test/harness/run-plan'
+import { KafkaWitness } from '@quorate/laboratory/simulator/cluster/kafka-witness'
 import { MembershipDriver } from '@quorate/node/replication/membership-driver'
 import { RaftHost } from '@quorate/node/replication/raft-host'
 import { entriesMethod } from '@quorate/node/replication/repair-methods'
@@ -50,6 +51,15 @@ function firstRun(plan: Plan, isWanted: (outcome: Outcome) => boolean, ...featur
     if (isWanted(outcome)) return outcome
   }
   throw new Error(`none of ${seedsTried} seeds from ${plan.seed} on gives the wanted run`)
+}
+
+function violationsWithoutExceptions(plan: Plan): readonly string[] {
+  vi.spyOn(NeededNodes.prototype, 'undecidableShards').mockReturnValue([])
+  vi.spyOn(NeededNodes.prototype, 'forMove').mockReturnValue([])
+  vi.spyOn(NeededNodes.prototype, 'lacksMoveTarget').mockReturnValue(false)
+  const { causes, violations } = run(plan)
+  expect(causes).toEqual([])
+  return violations
 }
 
 const busy = { everyMs: 25, valueBytes: 1_000 }
@@ -150,15 +160,40 @@ for (const { why, plan, cause, failure } of cases) {
   test(`an absent node is needed ${why}`, { timeout }, () => {
     const helped = firstRun(plan, ({ causes }) => causes.some((each) => cause.test(each)))
     expect(helped.violations).toEqual([])
-
-    vi.spyOn(NeededNodes.prototype, 'undecidableShards').mockReturnValue([])
-    vi.spyOn(NeededNodes.prototype, 'forMove').mockReturnValue([])
-    vi.spyOn(NeededNodes.prototype, 'lacksMoveTarget').mockReturnValue(false)
-    const alone = run(helped.plan)
-    expect(alone.causes).toEqual([])
-    expect(alone.violations).toContain(failure)
+    expect(violationsWithoutExceptions(helped.plan)).toContain(failure)
   })
 }
+
+test('an absent node is needed to decide a torn write in the topic of Kafka groups', {
+  timeout,
+}, () => {
+  const producers = { strictProducers: 1, expiringProducers: 0, reusingProducers: 0, everyMs: 100 }
+  const consumers = { readers: 0, eagerMembers: 0, cooperativeMembers: 3, staticMembers: 0 }
+  const times = {
+    fetchWaitMs: 500,
+    metadataAgeMs: 300_000,
+    requestTimeoutMs: 3_000,
+    sessionMs: 1_500,
+  }
+  const kafka = { ...producers, ...consumers, ...times, restartPerMille: 300, latePerMille: 0 }
+  const steps: Partial<Step>[] = [
+    { atMs: 1_500, fault: 'isolate-peers', target: 'node:2', forMs: 3_000 },
+    { atMs: 2_100, fault: 'power' },
+  ]
+  let witness: KafkaWitness | undefined
+  const helped = firstRun(
+    planOf(steps, { seed: 2, kafka }, { durationMs: 2_300, everyMs: 2_000 }),
+    ({ causes }) => causes.length > 0 && causes.every((key) => witness?.isCoordinatorShard(key)),
+    ({ cluster }) => {
+      witness = cluster.witness(KafkaWitness)
+      return undefined
+    },
+  )
+  expect(helped.violations).toEqual([])
+  expect(violationsWithoutExceptions(helped.plan)).toContainEqual(
+    expect.stringContaining('Kafka clients do not finish'),
+  )
+})
 
 describe('a broker that reports a needless wait fails the run', { timeout }, () => {
   const hasFailed = ({ violations }: Outcome) => violations.length > 0
