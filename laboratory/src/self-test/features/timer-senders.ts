@@ -177,10 +177,14 @@ export class TimerSender {
     this.host.setTimer(abandon, this.#below('abandons-after', 2 * (diskMaxMs + latencyMaxMs) + 1))
   }
 
-  /** Starts a two-phase commit, and returns the function that abandons it. */
-  transact(timeoutMs: number, done: (error: QuorateError | undefined) => void): () => void {
+  /** Starts a two-phase commit, and returns the function that abandons it. With `mayCancel`, it may cancel a timer. */
+  transact(
+    timeoutMs: number,
+    done: (error: QuorateError | undefined) => void,
+    mayCancel = true,
+  ): () => void {
     const call = this.#history.begin()
-    const { records, about } = this.#recordsOf(call)
+    const { records, about } = this.#recordsOf(call, mayCancel)
     const end = this.#begin('transaction', about)
     const untilMs = this.host.monotonicMs() + timeoutMs
     let isOver = false
@@ -290,14 +294,14 @@ export class TimerSender {
   }
 
   /** Returns the records of a transaction: an event, a timer, and sometimes a cancellation or an unnamed delayed record. */
-  #recordsOf(call: TimerCall): { records: Draft[]; name: string; about: string } {
+  #recordsOf(call: TimerCall, mayCancel = true): { records: Draft[]; name: string; about: string } {
     const [mark, name] = [this.#newMark(), this.#timerName()]
     this.#history.set({ call, name: `event ${mark}`, mark })
     this.#commons.events.set(mark, name)
     const names = this.#below('unnamed', 2) === 0 ? [name] : [name, undefined]
     const delayed = names.map((each) => this.#delayed(call, each))
     const records = [this.#record(mark, mark, undefined), ...delayed.map(({ record }) => record)]
-    records.push(...this.#cancellations(call, name))
+    if (mayCancel) records.push(...this.#cancellations(call, name))
     const marks = delayed.map(({ setting }) => setting.mark)
     return { records, name, about: [mark, ...marks, name].join(' ') }
   }

@@ -152,11 +152,13 @@ class TimerTraffic implements FeatureHooks {
     const [sender] = this.#senders.values()
     if (!isOutvoted(this.#cluster.plan)) this.#pause(refusedMs)
     let violations: string[] | undefined
-    sender!.transact(commitMs, (error) => {
+    const done = (error: Error | undefined): void => {
       violations = error
         ? [`a transaction fails after a clock was corrected: ${error.message}`]
         : []
-    })
+    }
+    // An absent node can keep the cluster below the feature level of cancellations.
+    sender!.transact(commitMs, done, this.witness.hasReached(timerControlLevel))
     this.#cluster.waitUntil(() => violations !== undefined, 2 * commitMs)
     this.witness.history.count('corrected clocks')
     return violations ?? ['a transaction does not end after a clock was corrected']
