@@ -32,6 +32,7 @@ import { processUsage } from './observe/process-usage.io.ts'
 import { inflater } from './partition/decoding/inflater.io.ts'
 import { useFastCrc } from './runtime/fast-crc.io.ts'
 import { memoryLimits } from './runtime/memory-limits.io.ts'
+import { trimMemoryNear } from './runtime/trim-memory.io.ts'
 import { setV8Flags, tuneForReplicas } from './runtime/v8-flags.io.ts'
 import { createNodeDisk } from './storage/disk/disk.io.ts'
 import { type Identity, readIdentitySync } from './storage/folder/identity.ts'
@@ -77,6 +78,7 @@ export async function runServer(
   flushCompileCache()
   const memory = { meter: new ProcessMemoryMeter(), shares: memoryShares(memoryLimits()) }
   setV8Flags(memory.meter, memory.shares.processBytes)
+  trimMemoryNear(memory.shares.processBytes)
   Buffer.poolSize = bufferPoolBytes
   useFastCrc()
   const lock = await lockDataFolder(given.data)

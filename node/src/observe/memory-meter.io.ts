@@ -55,10 +55,15 @@ export class ProcessMemoryMeter implements MemoryMeter {
 export function startCollection(): void {
   // This call is the only way to start an incremental collection. `gc()` would stop the event loop for so long that
   // other nodes start elections. Its result is not needed, and its warning would not help an operator.
+  withoutWarnings(() => void measureMemory({ execution: 'eager' }))
+}
+
+/** Calls an experimental function of Node.js without printing its warning. */
+export function withoutWarnings<Result>(call: () => Result): Result {
   const { emitWarning } = process
   process.emitWarning = () => {}
   try {
-    void measureMemory({ execution: 'eager' })
+    return call()
   } finally {
     process.emitWarning = emitWarning
   }
