@@ -12,6 +12,7 @@ import { meshForwarder } from '../metadata/metadata-forwarder.ts'
 import type { MetadataMessage } from '../metadata/metadata-message.ts'
 import { PartitionSupervisor, type SupervisorMessage } from '../partition/partition-supervisor.ts'
 import { ApplyHistory } from '../replication/apply-history.ts'
+import { CatchUpQueue } from '../replication/catch-up-queue.ts'
 import { ElectionQueue } from '../replication/election-queue.ts'
 import { IdleReplicas } from '../replication/idle-replicas.ts'
 import { ShardNodes } from '../replication/shard-nodes.ts'
@@ -90,6 +91,11 @@ export function spawnSupervisor(
     () => parts.liveness.heartbeatSlackMs(),
   )
   const elections = new ElectionQueue(parts.environment.host, parts.options.timing, parts.probe)
+  const catchUps = new CatchUpQueue(
+    parts.environment.host,
+    (node) => parts.open.mesh().bulkQueuedBytes(node),
+    parts.probe,
+  )
   const idle = new IdleReplicas({
     host: parts.environment.host,
     clusterClock: leadership.clocks,
@@ -104,6 +110,7 @@ export function spawnSupervisor(
         beats,
         idle,
         elections,
+        catchUps,
         files,
         isLost: (shard, replicaId) =>
           opened.amnesiac.some(

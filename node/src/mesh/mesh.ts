@@ -161,6 +161,11 @@ export class Mesh {
     return entry === undefined ? 0 : coreLink(entry).messages.fill
   }
 
+  /** Returns the number of bytes that wait to be sent on the link that carries the appends of partitions. */
+  bulkQueuedBytes(toNode: string): number {
+    return this.#peers.get(toNode)?.links.bulk.actor?.queuedBytes ?? 0
+  }
+
   peerState(nodeId: string): 'up' | 'down' {
     return this.#peers.get(nodeId)?.state.up === true ? 'up' : 'down'
   }

@@ -84,6 +84,7 @@ export const nodeProbes = {
     ...actorProbes.provoke,
     'replica.completion-later': 'a storage completion reaches the Raft core one turn later',
     'replica.election-waits': 'a replica that has timed out is queued before it may campaign',
+    'replica.catch-up-waits': 'a read of old entries for a peer is queued',
     'replica.idle-early': 'a replica without work stops its maintenance although it was just used',
     'replica.apply-later': 'committed entries are applied a turn later',
     'replica.apply-step-short': 'a step of applying ends after one entry',

@@ -3,20 +3,27 @@
 // read gets no answer, because the Raft core asks again.
 import type { Configuration, RaftInput, ReplicaId } from '@quorate/raft'
 import type { NodeProbe } from '../observe/probes.ts'
-import type { LogEntry } from '../storage/log/log-entry.ts'
+import { type LogEntry, sizeOfEntries } from '../storage/log/log-entry.ts'
 import type { ShardLog } from '../storage/storage.ts'
 import type { RaftHostOptions } from './raft-owner.ts'
 import { SnapshotSource } from './snapshot-source.ts'
 
 type Answer = (input: RaftInput<LogEntry>) => void
 
+interface PendingRead {
+  readonly fromIndex: number
+  withdraw?: () => void
+}
+
 export class PeerFeed {
   readonly #log: ShardLog
   readonly #source: SnapshotSource
   readonly #answer: Answer
   readonly #probe: NodeProbe
-  /** The first index of the read that is in progress for each follower. */
-  readonly #reading = new Map<ReplicaId, number>()
+  readonly #nodes: RaftHostOptions['nodes']
+  readonly #catchUps: RaftHostOptions['catchUps']
+  /** The read that is waiting or in progress for each follower. */
+  readonly #reads = new Map<ReplicaId, PendingRead>()
 
   constructor(
     key: string,
@@ -28,6 +35,8 @@ export class PeerFeed {
     this.#log = recovered.log
     this.#answer = answer
     this.#probe = options.probe
+    this.#nodes = nodes
+    this.#catchUps = options.catchUps
     this.#source = new SnapshotSource({
       key,
       log: recovered.log,
@@ -46,13 +55,22 @@ export class PeerFeed {
       return
     }
     // The core asks again after a timeout. On a busy disk, the repeated reads would queue up without bound.
-    if (this.#reading.get(to) === fromIndex) return
-    this.#reading.set(to, fromIndex)
-    const limit = { index: lastIndex, bytes: bytesMax }
-    this.#log.read({ index: fromIndex }, limit, (error, previous, entries) => {
-      if (this.#reading.get(to) === fromIndex) this.#reading.delete(to)
-      if (error === undefined) this.#answer({ type: 'entries-read', to, previous, entries })
-    })
+    if (this.#reads.get(to)?.fromIndex === fromIndex) return
+    this.#reads.get(to)?.withdraw?.()
+    const read: PendingRead = { fromIndex }
+    this.#reads.set(to, read)
+    const begin = (done: (sizeBytes: number) => void): void => {
+      const limit = { index: this.#log.lastIndex, bytes: bytesMax }
+      this.#log.read({ index: fromIndex }, limit, (error, previous, entries) => {
+        if (this.#reads.get(to) === read) this.#reads.delete(to)
+        if (error === undefined) this.#answer({ type: 'entries-read', to, previous, entries })
+        done(sizeOfEntries(entries))
+      })
+    }
+    const node = this.#nodes.nodeOf(to)
+    const lagEntries = lastIndex - fromIndex + 1
+    if (this.#catchUps === undefined || node === undefined) begin(() => {})
+    else read.withdraw = this.#catchUps.add(node, { lagEntries, bytesMax, start: begin })
   }
 
   snapshot(to: ReplicaId, offset: number, bytesMax: number): void {

@@ -9,6 +9,7 @@ import type { NodeProbe } from '../observe/probes.ts'
 import type { LogEntry, ShardId } from '../storage/log/log-entry.ts'
 import type { RecoveredShard, Storage } from '../storage/storage.ts'
 import type { FeedCompletion } from './apply-feed.ts'
+import type { CatchUpQueue } from './catch-up-queue.ts'
 import type { ElectionQueue } from './election-queue.ts'
 import type { ClusterTime } from './log-clock.ts'
 import type { NodeLiveness } from './node-liveness.ts'
@@ -86,6 +87,8 @@ export interface RaftHostOptions {
   readonly liveness?: Pick<NodeLiveness, 'add' | 'graceMs'>
   /** Limits the node's simultaneous elections. If it is absent, the replica campaigns as soon as it times out. */
   readonly elections?: Pick<ElectionQueue, 'mayCampaign' | 'leave'>
+  /** Limits the reads of old entries of all partitions together. If it is absent, each read starts at once. */
+  readonly catchUps?: Pick<CatchUpQueue, 'add'>
   /** The cluster's feature level. If it is absent, the replica never tells its leader that it is replaying its log. */
   readonly level?: Pick<ClusterLevel, 'has'>
   /** Returns true if the node's rate limit allows sending this many bytes of a snapshot now. */
