@@ -15,11 +15,15 @@ interface NodeWindow {
   plannedBytes: number
   /** A limit below the one that follows from the rate. It applies if the user's connections exhaust the node's room. */
   bytesMax: number
-  /** When the node last answered while lanes were waiting for the window. */
+  /** When the node last stored a batch, or lacked room for one, while lanes were waiting for the window. */
   crowdedMs: number
   /** The lanes that wait until a request to this node ends. */
   readonly waiting: Set<Lane>
 }
+
+/** Returns false for the other failures. They hold records back because of an outage, so the timeouts must keep running. */
+const isLimitedByRate = ({ error }: WriteResult): boolean =>
+  error === undefined || error === 'QUORATE_OVERLOADED'
 
 export class QuotaWindow {
   readonly #quotas: NodeQuotas
@@ -87,7 +91,7 @@ export class QuotaWindow {
     nowMs: number,
   ): void {
     const node = this.#nodeAt(address)
-    if (results !== undefined && node.waiting.size > 0) node.crowdedMs = nowMs
+    if (node.waiting.size > 0 && results?.some(isLimitedByRate)) node.crowdedMs = nowMs
     const isOverloaded = results?.[0]?.error === 'QUORATE_OVERLOADED'
     node.bytes -= bytes
     const lacksRoom = isOverloaded && this.#quotas.isSlowing('produce', address)

@@ -101,6 +101,26 @@ describe('a producer over its rate', () => {
     expect(program.errors.map(({ code }) => code)).toEqual(['QUORATE_DELIVERY_TIMEOUT'])
   })
 
+  test('gets no extra time for records that wait behind attempts which an outage makes fail', () => {
+    const rig = new QuotaRig()
+    rig.create('orders', { partitions: 8 })
+    const program = rig.program(rig.user({ produceRate: rate })).send('orders', 1)
+    rig.cluster.pass(100)
+    const write = handlers.write
+    const spy = vi.spyOn(handlers, 'write').mockImplementation((context, request) => {
+      const respond: typeof request.respond = (results) =>
+        request.respond(results.map((each) => ({ ...each, error: 'QUORATE_TIMEOUT' })))
+      return write(context, { ...request, respond })
+    })
+    onTestFinished(() => spy.mockRestore())
+    program.delayMs = 900
+    program.send('orders', 8, 60 * kib, { partitions: 8, deliveryTimeoutMs: 3000 })
+    rig.cluster.pass(3500)
+    expect(program.errors.map(({ code }) => code)).toEqual(
+      times(8, () => 'QUORATE_DELIVERY_TIMEOUT'),
+    )
+  })
+
   test('stores half messages that wait longer than their timeout', () => {
     const rig = new QuotaRig()
     rig.create('orders')
