@@ -118,8 +118,8 @@ const flaws = {
   'no record waits for more than five minutes': [
     `UPDATE deliveries SET at_ms = at_ms + ${5 * minuteMs} WHERE id = 3`,
   ],
-  'at most 2% of the calls of each kind fail': [
-    `UPDATE records SET error = 'timeout' WHERE id BETWEEN 100 AND 350`,
+  'at most 5% of the calls of each kind fail': [
+    `UPDATE records SET error = 'timeout' WHERE id BETWEEN 100 AND 710`,
     `DELETE FROM records WHERE kind = 'Python batches'`,
   ],
   'a flood keeps to its quota, and gets at least half of it': [

@@ -13,7 +13,8 @@ export type LedgerCheck = (ledger: SoakLedger) => string[]
 
 /** A record must reach each of its readers within this time, whatever the faults. */
 export const deliveryMsMax = 5 * minuteMs
-const failedShareMax = 0.02
+/** Half messages fail most often, because they give up after 10 seconds, and a fault lasts up to 20. */
+const failedShareMax = 0.05
 
 /** Describes the records after `afterId` that must be readable, and that one of their readers has not received. */
 export function missingDeliveries(ledger: SoakLedger, afterId = 0): string[] {
@@ -68,7 +69,7 @@ export const recordChecks = {
         (SELECT max(parts.started_ms) FROM parts WHERE parts.started_ms <= at_ms)) AS waited_ms
       FROM deliveries JOIN records ON records.id = record WHERE kind <> 'fill')
     WHERE waited_ms > ${deliveryMsMax}`),
-  'at most 2% of the calls of each kind fail': (ledger) => {
+  'at most 5% of the calls of each kind fail': (ledger) => {
     const tallies = talliesOf(ledger)
     return Object.keys(callKinds).flatMap((kind) => {
       const { records = 0, decided = 0, failed = 0, error = '' } = tallies.get(kind) ?? {}
