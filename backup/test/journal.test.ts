@@ -233,6 +233,16 @@ test('the longer journal of a history that was rolled back does not hide later b
   expect(recordsAt(lost)).toBe(5)
 })
 
+test('the expiry of an idle partition causes no warning, because no record is skipped', () => {
+  client.create('logs', { retentionMs: 60_000 })
+  client.produce('logs', 'the only record')
+  const journal = startJournal(cluster, { everyMs: 20_000 })
+  cluster.pass(140_000)
+  const { manifest } = verifiedPoint(cluster, journal)
+  expect(manifest.shards.find(({ topic }) => topic === 'logs').start.endOffset).toBe(1)
+  expect(journal.warnings).toEqual([])
+})
+
 test('a log that retention has overtaken restarts with its state, and the command warns', () => {
   client.create('logs', { retentionBytes: 64 * kib, segmentBytes: 16 * kib })
   const first = startJournal(cluster)

@@ -261,6 +261,8 @@ interface JournalLogEnd {
 /** One log of a chain. */
 export class JournalLog implements LogSink {
   readonly shard: ShardId
+  /** The number of restarts that have skipped records. The others have skipped only entries whose effect is in the state. */
+  restartsWithLoss = 0
   readonly #write: WriteSection
   #stored: JournalLogEnd
   /** Where the open object continues. It is ahead of `#stored` while the previous object is being stored. */
@@ -313,6 +315,7 @@ export class JournalLog implements LogSink {
     if (this.#restart === undefined) throw new Error('the state at the log start is not needed')
     const { range, hash, sizeBytes } = this.#restart
     range.state = { sha256: hash.digest('hex'), sizeBytes }
+    if (range.before.endOffset > this.last.endOffset) this.restartsWithLoss += 1
     this.#range = range
     this.#restart = undefined
   }

@@ -16,7 +16,7 @@ import { QuorateError } from '@quorate/protocol'
 import { newerFormat } from '../files/layout.ts'
 import { shardName } from '../files/manifest.ts'
 import type { PointCut, PointLog } from '../journal/header.ts'
-import { type BackupCut, takeCut } from '../online/cut.ts'
+import { type BackupCut, type CutOptions, takeCut } from '../online/cut.ts'
 import { committedInFollowers, type Listing, listLogs } from '../online/listing.ts'
 import { type CopyTarget, copiesMax, LogCopy } from '../online/log-copy.ts'
 import { type BackupRun, incomplete } from '../online/run.ts'
@@ -29,7 +29,7 @@ export interface RoundOptions {
   readonly everyMs: number
   /** The rate at which each node is read. It may be Infinity. */
   readonly bytesPerSecond: number
-  readonly pauseMs?: number | undefined
+  readonly pauseMs?: CutOptions['pauseMs']
   /** Called often while entries are copied. `totalBytes` is an estimate. */
   progress?(doneBytes: number, totalBytes: number): void
   /** Called when an object is stored. `cut` is given only if the object is a restore point. */
@@ -148,9 +148,8 @@ export class Rounds {
    */
   *takePoint(isLast: () => boolean): Task<BackupCut> {
     const { pauseMs } = this.#options
-    const retryMs = pauseMs === undefined ? cutRetryMs : undefined
     this.#passAtMs = this.#run.monotonicMs()
-    const cut = yield* takeCut(this.#run, { pauseMs, retryMs })
+    const cut = yield* takeCut(this.#run, { pauseMs, retryMs: cutRetryMs })
     if (cut.level > latestLevel)
       throw newerFormat('the cluster', `feature level ${cut.level}`, latestLevel)
     this.#level = cut.level
@@ -335,13 +334,13 @@ export class Rounds {
     for (const { shard, index } of queue) {
       if (attempt.mustPause()) return
       const log = this.#writer.log(shard)
-      const { restartIndex } = log
+      const { restartsWithLoss } = log
       const outcome = yield* new LogCopy(shard, log, attempt, true).copyTo(index)
       const name = this.#nameOf(shard)
       if (outcome === 'overtaken') attempt.obstacle = `retention overtook the copy of ${name}`
       else if (typeof outcome === 'object')
         attempt.obstacle = `${name} could not be copied: ${outcome.obstacle}`
-      if (log.restartIndex !== restartIndex && shardKey(shard) !== metadataKey) {
+      if (log.restartsWithLoss > restartsWithLoss) {
         this.#options.warn(
           `retention or compaction deleted entries of ${name} before they were copied, so no restore point has them; raise --rate, or give the topic a longer retention or compaction lag`,
         )

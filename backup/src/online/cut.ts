@@ -32,19 +32,26 @@ export interface BackupCut {
 const electionMs = 5000
 /** Attempts are this many pauses apart, so that a run which keeps failing leaves the cluster most of its time. */
 const retryPauses = 10
+/** A growing pause is raised after this time, which is longer than a failover takes. */
+const growEveryMs = 15_000
 
 export interface CutOptions {
   /** If true, a partition that has no leader or cannot be read is no error, and makes the backup a salvaged one. */
   readonly partial?: boolean | undefined
-  /** The longest time for which a node may pause. The default is `limits.backupPauseMs`. */
-  readonly pauseMs?: number | undefined
-  /** The time between a failed attempt and the next one. The default is ten times the longest pause. */
+  /**
+   * The longest time for which a node may pause. The default is `limits.backupPauseMs`. With `growing`, it starts at that
+   * default, and grows while the attempts fail.
+   */
+  readonly pauseMs?: number | 'growing' | undefined
+  /** The time after a failed attempt with the default pause. It is otherwise ten times the longest pause. */
   readonly retryMs?: number | undefined
 }
 
 export function* takeCut(run: BackupRun, options: CutOptions): Task<BackupCut> {
-  const { partial, pauseMs, retryMs = retryPauses * (pauseMs ?? limits.backupPauseMs) } = options
+  const { partial, retryMs = retryPauses * limits.backupPauseMs } = options
+  let pauseMs: number | undefined
   function* attempt(waitedMs: number): Task<CallResult<BackupCutReply>> {
+    pauseMs = options.pauseMs === 'growing' ? grownPauseMs(waitedMs) : options.pauseMs
     const body = {
       ...(partial && waitedMs >= electionMs && { partial }),
       ...(pauseMs !== undefined && { pauseMs }),
@@ -52,13 +59,23 @@ export function* takeCut(run: BackupRun, options: CutOptions): Task<BackupCut> {
     const outcome = yield* run.call({ address: undefined, verb: 'backup-cut', body })
     const isRefused = 'error' in outcome && outcome.error.code === 'QUORATE_INVALID_REQUEST'
     // Older versions refuse the field.
-    if (isRefused && pauseMs !== undefined) {
+    if (isRefused && typeof options.pauseMs === 'number') {
       const detail = '--max-pause needs a newer version of quorate on every node'
       throw new QuorateError('QUORATE_UNSUPPORTED', detail)
     }
     return outcome
   }
-  return cutOf(yield* run.retry('no cut was possible', attempt, retryMs))
+  const delayMs = (): number => (pauseMs === undefined ? retryMs : retryPauses * pauseMs)
+  return cutOf(yield* run.retry('no cut was possible', attempt, delayMs))
+}
+
+/**
+ * Returns undefined for the default pause. Nodes that keep missing it are so busy or so far apart that their sends are
+ * slow anyway, and a longer pause then does less harm than a backup that stands still.
+ */
+function grownPauseMs(waitedMs: number): number | undefined {
+  if (waitedMs < growEveryMs) return undefined
+  return waitedMs < 2 * growEveryMs ? 4 * limits.backupPauseMs : limits.backupPauseMsMax
 }
 
 function cutOf({ timeMs, level, plan, topics }: BackupCutReply): BackupCut {

@@ -102,7 +102,7 @@ export class BackupRun implements TaskHost {
   *retry<Value>(
     failure: string,
     attempt: (waitedMs: number) => Task<CallResult<Value>>,
-    delayMs: number = retryMs,
+    delayMs = (): number => retryMs,
   ): Task<Value> {
     const sinceMs = this.monotonicMs()
     for (;;) {
@@ -112,7 +112,7 @@ export class BackupRun implements TaskHost {
       this.#options.waiting?.(obstacle)
       if (this.monotonicMs() - sinceMs >= giveUpMs)
         throw incomplete(`${failure} for 1 minute: ${obstacle}`)
-      yield* sleep(delayMs)
+      yield* sleep(delayMs())
     }
   }
 }

@@ -9,6 +9,7 @@ import type { Pending, TestClient } from '../../../node/test/node/client.ts'
 import { TestCluster } from '../../../node/test/node/cluster.ts'
 import { createOn, fill } from '../online-rig.ts'
 import { startBackup, takeBackup } from '../take-backup.ts'
+import { startJournal } from '../take-journal.ts'
 
 let cluster: TestCluster
 let client: TestClient
@@ -96,6 +97,24 @@ test('a distant cluster finds a cut if it may pause for longer', () => {
   for (const pauseMs of [99, 1001])
     expect(obstacleOf(askLonger(pauseMs))).toContain(`pauseMs must be 100 to 1000, not ${pauseMs}`)
 })
+
+test.for([75, 250])(
+  'a continuous backup finds its cuts with a delay of %i ms if its pause may grow',
+  (delayMs) => {
+    begin('growing')
+    const journal = startJournal(cluster, { pauseMs: 'growing' })
+    journal.nextPoint()
+    delayAll(delayMs)
+    cluster.pass(3000)
+    const { rounds } = journal
+    cluster.pass(10_000)
+    expect(journal.rounds).toBe(rounds)
+    cluster.pass(30_000)
+    expect(journal.rounds).toBeGreaterThan(rounds)
+    journal.stop()
+    expect(() => takeBackup(cluster)).toThrow('no cut was possible for 1 minute')
+  },
+)
 
 test('a longer pause ends by itself when its time is over', () => {
   begin('longer')

@@ -69,7 +69,7 @@ export function defineCreate(backup: CliCommand): void {
     )
     .option(
       '--max-pause <duration>',
-      `longest delay of acknowledgements while the backup takes its cut, up to ${durationText(limits.backupPauseMsMax)}; raise it for a busy or distant cluster`,
+      `longest delay of acknowledgements while the backup takes its cut, up to ${durationText(limits.backupPauseMsMax)}; raise it for a busy or distant cluster; with --every, the default grows by itself while cuts fail`,
       durationText(limits.backupPauseMs),
     )
     .option(
@@ -91,11 +91,13 @@ async function runCreate(
 ): Promise<void> {
   if (options.data !== undefined) return runSalvage(folder, options.data, options, command)
   const isChild = becomeChild()
+  const isPauseGrowing =
+    options.every !== undefined && command.getOptionValueSource('maxPause') === 'default'
   const settings: Settings = {
     ...(isChild && { hasJournal: true }),
     keep: keepOf(options.keep),
     bytesPerSecond: bytesPerSecondOf(options.rate),
-    pauseMs: pauseMsOf(options.maxPause),
+    pauseMs: isPauseGrowing ? 'growing' : pauseMsOf(options.maxPause),
     partial: options.partial,
   }
   if (options.every !== undefined && !isChild) {
