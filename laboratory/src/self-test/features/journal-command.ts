@@ -184,7 +184,8 @@ export class JournalCommand {
       this.#trace({ obstacle })
     }
     const bytesPerSecond = this.#context.plan.bytesPerSecond || Number.POSITIVE_INFINITY
-    return { disk, folder, host: this.client.host, bytesPerSecond, waiting }
+    const pauseMs = 'growing' as const
+    return { disk, folder, host: this.client.host, bytesPerSecond, pauseMs, waiting }
   }
 
   #watched(running: CommandProcess): RequestNode {
