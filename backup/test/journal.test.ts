@@ -239,7 +239,7 @@ test('the expiry of an idle partition causes no warning, because no record is sk
   const journal = startJournal(cluster, { everyMs: 20_000 })
   cluster.pass(140_000)
   const { manifest } = verifiedPoint(cluster, journal)
-  expect(manifest.shards.find(({ topic }) => topic === 'logs').start.endOffset).toBe(1)
+  expect(manifest.shards.find(({ topic }) => topic === 'logs')?.start.endOffset).toBe(1)
   expect(journal.warnings).toEqual([])
 })
 

@@ -18,7 +18,17 @@ const recentMs = endMs - minuteMs
 const lastQuarter = `run_ms >= ${270 * minuteMs}`
 
 /** The records of the flawless test, by id. Each was sent 100 ms after the one before, and acknowledged within 10 ms. */
-const records = {
+const records: Record<
+  number,
+  {
+    kind: string
+    topic?: string
+    offset?: number
+    fate?: string
+    dueMs?: number
+    transaction?: number
+  }
+> = {
   1: { kind: 'sends', offset: 0 },
   2: { kind: 'sends', offset: 1 },
   3: { kind: 'timers', offset: 2, dueMs: recentMs + 305 },
@@ -31,18 +41,18 @@ const records = {
   10: { kind: 'tenant sends', topic: 'tenant.0', offset: 0 },
 }
 
-const numbers = (count) =>
+const numbers = (count: number) =>
   `WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < ${count - 1})`
 
-function addRecords(ledger) {
+function addRecords(ledger: SoakLedger) {
   for (const [id, record] of Object.entries(records)) {
     const { kind, topic = 'orders', offset, fate = 'stored' } = record
-    const sentMs = recentMs + 100 * id
+    const sentMs = recentMs + 100 * Number(id)
     const times = [sentMs, record.dueMs ?? null, sentMs + 10]
     const insert = `INSERT INTO records VALUES (?, ?, ?, 'key', 0, ?, ?, ?, ?, ?, NULL)`
     ledger.run(insert, id, kind, topic, record.transaction ?? null, ...times, fate)
     if (offset === undefined) continue
-    const { readers } = topicsOf(shape).find(({ name }) => name === topic)
+    const { readers } = topicsOf(shape).find(({ name }) => name === topic)!
     for (const reader of [acknowledged, ...readers]) {
       const row = [id, reader, topic, offset, sentMs + 10]
       ledger.run('INSERT INTO deliveries VALUES (NULL, ?, ?, ?, 0, ?, 1, ?)', ...row)
@@ -50,7 +60,7 @@ function addRecords(ledger) {
     ledger.run(`INSERT INTO found VALUES (?, 0, ?, 'key', ?, 1)`, topic, offset, id)
     ledger.run('INSERT OR IGNORE INTO starts VALUES (?, 0, 0)', topic)
   }
-  const add = (kind, count) =>
+  const add = (kind: string, count: number) =>
     ledger.run(
       `${numbers(count)} INSERT INTO records (kind, topic, started_ms, ended_ms, fate)
        SELECT ?, 'bulk', ${startMs}, ${startMs}, 'stored' FROM n`,
@@ -63,7 +73,7 @@ function addRecords(ledger) {
   ledger.run(`INSERT INTO starts VALUES ('bulk', 0, 0)`)
 }
 
-function addRun(ledger, minutes) {
+function addRun(ledger: SoakLedger, minutes: number) {
   const lengthMs = minutes * minuteMs
   ledger.run(`INSERT INTO parts VALUES (1, 'abc', 2.4, ?, ?)`, startMs, startMs + lengthMs)
   ledger.run(`INSERT INTO processes VALUES (1, 'n1', 0, ?, 400)`, lengthMs)
@@ -78,7 +88,7 @@ function addRun(ledger, minutes) {
     ledger.run(`${numbers(count)} INSERT INTO events SELECT 0, 0, ?, '' FROM n`, kind)
 }
 
-function flawlessLedger(minutes) {
+function flawlessLedger(minutes: number) {
   const ledger = new SoakLedger(':memory:')
   onTestFinished(() => ledger[Symbol.dispose]())
   ledger.begin(shape)
@@ -88,14 +98,14 @@ function flawlessLedger(minutes) {
   return ledger
 }
 
-const raise = (measure, value) =>
+const raise = (measure: string, value: number) =>
   `UPDATE samples SET measures = json_replace(measures, '$."${measure}"', ${value}) WHERE ${lastQuarter}`
-const deliver = (record, reader, offset) =>
+const deliver = (record: number, reader: string, offset: number) =>
   `INSERT INTO deliveries VALUES (NULL, ${record}, '${reader}', 'orders', 0, ${offset}, 1, ${endMs})`
-const find = (record) => `INSERT INTO found VALUES ('orders', 0, 9, 'key', ${record}, 1)`
+const find = (record: number) => `INSERT INTO found VALUES ('orders', 0, 9, 'key', ${record}, 1)`
 
 /** For each check, the changes that it must each report. A change can consist of several statements. */
-const flaws = {
+const flaws: Record<keyof typeof checks, string[]> = {
   'no record is lost, and transactions are whole': [
     `DELETE FROM deliveries WHERE record = 2 AND reader = 'kafka-consumer'`,
     deliver(7, 'python', 9),
@@ -186,7 +196,7 @@ const flaws = {
 
 const checks = { ...recordChecks, ...levelChecks, ...runChecks, ...auditChecks, ...cleanupChecks }
 
-test.for(Object.keys(checks))(
+test.for(Object.keys(checks) as (keyof typeof checks)[])(
   'the check "%s" passes a flawless test, and reports each flaw',
   (title) => {
     const ledger = flawlessLedger(title.startsWith('a flood') ? 1000 / 60 : shape.minutes)

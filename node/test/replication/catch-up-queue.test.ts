@@ -13,11 +13,15 @@ const bytesMax = catchUpBytesMax / 2
 function newQueue() {
   const simulation = new Simulation('catch-up')
   const queuedBytes = { n2: 0, n3: 0 }
-  const queue = new CatchUpQueue(simulation.host('n1'), (node) => queuedBytes[node], noProbe)
+  const queue = new CatchUpQueue(
+    simulation.host('n1'),
+    (node) => queuedBytes[node as 'n2' | 'n3'],
+    noProbe,
+  )
   const started = new Map()
-  const add = (name, lagEntries = 1, node = 'n2') =>
+  const add = (name: string, lagEntries = 1, node = 'n2') =>
     queue.add(node, { lagEntries, bytesMax, start: (done) => started.set(name, done) })
-  const pass = (ms) => simulation.runUntil(simulation.nowMs + ms)
+  const pass = (ms: number) => simulation.runUntil(simulation.nowMs + ms)
   return { queue, queuedBytes, started, add, pass, names: () => [...started.keys()] }
 }
 
@@ -56,7 +60,10 @@ test('thousands of small reads from memory end without a wait', () => {
   const { queue, started, add } = newQueue()
   for (const name of ['a', 'b']) add(name)
   let ended = 0
-  const start = (done) => done(++ended && 100)
+  const start = (done: (sizeBytes: number) => void) => {
+    ended += 1
+    done(100)
+  }
   for (let count = 0; count < 5000; count += 1) queue.add('n2', { lagEntries: 1, bytesMax, start })
   started.get('a')(0)
   expect(ended).toBe(5000)

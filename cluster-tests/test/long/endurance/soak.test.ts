@@ -21,7 +21,7 @@ function newFolder() {
   return folder
 }
 
-function startSoak(folder, minutes) {
+function startSoak(folder: string, minutes: number) {
   const script = resolve(import.meta.dirname, '../../../src/chaos.ts')
   const words = [script, 'soak', folder, '--minutes', String(minutes), '--percent', '2']
   const child = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] })
@@ -31,7 +31,7 @@ function startSoak(folder, minutes) {
 }
 
 /** Returns the ids of the processes whose command line contains `words`. */
-function processesWith(words) {
+function processesWith(words: string) {
   return readdirSync('/proc').filter((name) => {
     try {
       return readFileSync(`/proc/${name}/cmdline`, 'utf8').replaceAll('\0', ' ').includes(words)
@@ -41,7 +41,7 @@ function processesWith(words) {
   })
 }
 
-function inLedger(folder, use) {
+function inLedger<Result>(folder: string, use: (ledger: SoakLedger) => Result) {
   if (!existsSync(ledgerFileIn(folder))) return undefined
   using ledger = new SoakLedger(ledgerFileIn(folder))
   return use(ledger)

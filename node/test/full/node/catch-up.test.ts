@@ -14,22 +14,22 @@ test('the leaders read no more than their links carry, and keep the links busy',
   cluster.crash('n3')
   cluster.pass(3000)
   const states = () => client.call('describe', 'bulk').partitionStates
-  const clients = { n1: client, n2: cluster.client('n2') }
+  const clients: Record<string, typeof client> = { n1: client, n2: cluster.client('n2') }
   for (const { partition, leader } of states())
     for (let batch = 0; batch < batchesEach; batch += 1) {
       cluster.pass(20)
-      expect(clients[leader].write({ topicId, partition, values })[0]).not.toHaveProperty('error')
+      expect(clients[leader]!.write({ topicId, partition, values })[0]).not.toHaveProperty('error')
     }
-  const ofLinksToN3 = (metric) =>
+  const ofLinksToN3 = (metric: string) =>
     ['n1', 'n2'].map((name) => {
       const line = new RegExp(`^${metric}{peer="n3",channel="bulk"} (\\d+)`, 'm')
-      return Number(line.exec(cluster.node(name).broker.metrics.render())[1])
+      return Number(line.exec(cluster.node(name).broker!.metrics.render())![1])
     })
 
   for (const name of ['n1', 'n2']) cluster.network.slow(name, 'n3', bytesPerMs)
   cluster.start('n3')
   const { nowMs: startMs } = cluster.simulation
-  const hasCaughtUp = ({ replicas }) =>
+  const hasCaughtUp = ({ replicas }: { replicas: { endOffset: number }[] }) =>
     replicas.every(({ endOffset }) => endOffset === batchesEach * values.length)
   let queuedBytes = 0
   while (!states().every(hasCaughtUp) && cluster.simulation.nowMs < startMs + 30_000) {
@@ -40,7 +40,7 @@ test('the leaders read no more than their links carry, and keep the links busy',
   const totalBytes = partitions * batchesEach * values.join('').length
   const sentBytes = ofLinksToN3('quorate_mesh_bytes_total')
   expect(queuedBytes).toBeLessThan(8 * 1024 * 1024)
-  expect((sentBytes[0] + sentBytes[1]) / totalBytes).toBeCloseTo(1, 1)
+  expect((sentBytes[0]! + sentBytes[1]!) / totalBytes).toBeCloseTo(1, 1)
   const busyMs = Math.max(...sentBytes) / bytesPerMs
   expect(cluster.simulation.nowMs - startMs).toBeLessThan(1.2 * busyMs)
   expect(cluster.defects).toEqual([])

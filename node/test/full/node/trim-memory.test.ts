@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 
 const source = new URL('../../../src/runtime/trim-memory.io.ts', import.meta.url)
-const script = (limitMiB) => `
+const script = (limitMiB: number) => `
   import { trimMemoryNear } from '${source}'
   trimMemoryNear(${limitMiB} * 2 ** 20)
   const residentMiB = () => process.memoryUsage.rss() / 2 ** 20
@@ -17,7 +17,7 @@ const script = (limitMiB) => `
   }, 500)
 `
 
-async function returnedMiB(limitMiB) {
+async function returnedMiB(limitMiB: number) {
   const words = ['--expose-gc', '--input-type=module', '-e', script(limitMiB)]
   const { stdout, stderr } = await promisify(execFile)(process.execPath, words)
   expect(stderr).toBe('')
