@@ -6,6 +6,7 @@ import { chunksOf, joinChunks } from '@quorate/protocol'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { TestClient } from '../../node/test/node/client.ts'
 import { TestCluster } from '../../node/test/node/cluster.ts'
+import { findJournalStart } from '../src/continuous/chain-end.ts'
 import { readEntries } from '../src/files/data-file.ts'
 import { type BackupFolder, manifestPath } from '../src/files/layout.ts'
 import { type Backup, backupIds, openBackup } from '../src/files/reader.ts'
@@ -233,6 +234,20 @@ test('the longer journal of a history that was rolled back does not hide later b
   expect(recordsAt(lost)).toBe(5)
 })
 
+test('a new command knows how large the journal has become since the last backup', () => {
+  client.create('logs')
+  const journal = startJournal(cluster)
+  journal.nextPoint()
+  for (let count = 0; count < 40; count += 1) {
+    client.produce('logs', 'x'.repeat(20 * kib))
+    cluster.pass(1000)
+  }
+  journal.finish()
+  const { clusterId } = verifiedPoint(cluster, journal).manifest
+  const { journalBytes } = findJournalStart(journal, clusterId, () => {})!
+  expect(journalBytes / (40 * 20 * kib)).toBeCloseTo(1.05, 0.5)
+})
+
 test('the expiry of an idle partition causes no warning, because no record is skipped', () => {
   client.create('logs', { retentionMs: 60_000 })
   client.produce('logs', 'the only record')
@@ -255,7 +270,7 @@ test('a log that retention has overtaken restarts with its state, and the comman
   journal.nextPoint()
   fill(client, 'logs', 1)
   journal.finish()
-  expect(journal.warnings).toEqual([expect.stringContaining('entries of partition 0 of logs')])
+  expect(journal.warnings).toEqual([expect.stringContaining('records of partition 0 of logs')])
   expect(logOf(verifiedPoint(cluster, journal), 'logs').start.endOffset).toBe(offset)
   restore(cluster, journal, 1)
   expect(recordsOf(cluster, 'logs').at(-1)?.offset).toBe(30)

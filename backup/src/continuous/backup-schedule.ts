@@ -45,7 +45,7 @@ export class BackupSchedule {
   /** The monotonic time at which this command learned of the last backup. */
   #learnedAtMs: number
   #notBeforeMs = Number.NEGATIVE_INFINITY
-  /** The size of the objects that this command has stored since the last backup. */
+  /** The size of the journal since the last backup. It is an estimate if an earlier command has stored a part of it. */
   #journalBytes = 0
   #isRunning = false
 

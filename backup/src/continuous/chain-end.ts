@@ -4,9 +4,10 @@ import { QuorateError } from '@quorate/protocol'
 import { orDamage, readCatalog } from '../files/catalog.ts'
 import { type BackupFolder, checkOwner, DamagedFileError } from '../files/layout.ts'
 import type { BackupManifest } from '../files/manifest.ts'
+import { sizeOfFile } from '../files/prune.ts'
 import { presentIds, readBackup } from '../files/reader.ts'
 import { type PointLog, readHeader } from '../journal/header.ts'
-import { lastPointName, newestTime } from '../journal/names.ts'
+import { lastPointName, namesAfter, newestTime, objectPath } from '../journal/names.ts'
 import { baseOf, isPartlyAfter, readPoint } from '../journal/points.ts'
 import { type ChainEnd, type JournalWriterOptions, plausibleTime } from './journal-writer.ts'
 
@@ -18,6 +19,8 @@ export interface JournalStart {
   readonly backup: BackupManifest
   /** True if a manifest is damaged, which blocks pruning. */
   readonly hasDamagedManifest: boolean
+  /** An estimate of the size of the journal after `backup`. */
+  readonly journalBytes: number
 }
 
 /**
@@ -40,7 +43,25 @@ export function findJournalStart(
     if (read instanceof DamagedFileError) hasDamagedManifest = true
     else if (read.manifest.kind === 'consistent') backup = read.manifest
   }
-  return backup && { end: chainEnd(from, backup, warn), backup, hasDamagedManifest }
+  if (backup === undefined) return undefined
+  const journalBytes = journalBytesAfter(from, backup.timeMs)
+  return { end: chainEnd(from, backup, warn), backup, hasDamagedManifest, journalBytes }
+}
+
+/** A day has thousands of objects, and each size is a request to a bucket, so only this many are measured. */
+const measuredObjectsMax = 32
+
+function journalBytesAfter(from: Directory, timeMs: number): number {
+  try {
+    const names = [...namesAfter(from, timeMs)]
+    const step = Math.ceil(names.length / measuredObjectsMax)
+    const measured = names.filter((_name, index) => index % step === 0)
+    const bytes = measured.reduce((sum, name) => sum + sizeOfFile(from, objectPath(from, name)), 0)
+    return (bytes * names.length) / Math.max(1, measured.length)
+  } catch {
+    // Another command may have just removed an object. Without the estimate, the next backup is still due within a day.
+    return 0
+  }
 }
 
 function chainEnd(from: Directory, backup: BackupManifest, warn: (text: string) => void): ChainEnd {

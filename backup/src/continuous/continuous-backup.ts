@@ -188,6 +188,7 @@ class ContinuousBackup implements RunningJournal {
       sizeBytes: sizeOf(backup.shards),
       isPruningBlocked: hasDamagedManifest && options.prunes === true,
     })
+    schedule.addJournalBytes(start.journalBytes)
     const writer = new JournalWriter({ ...options, clusterId: listing.clusterId }, end)
     this.#writer = writer
     this.#pointMs = end.previous === undefined ? backup.timeMs : timeOfName(end.previous)

@@ -17,6 +17,7 @@ import { newerFormat } from '../files/layout.ts'
 import { shardName } from '../files/manifest.ts'
 import type { PointCut, PointLog } from '../journal/header.ts'
 import { type BackupCut, type CutOptions, takeCut } from '../online/cut.ts'
+import { GrowingPause } from '../online/growing-pause.ts'
 import { committedInFollowers, type Listing, listLogs } from '../online/listing.ts'
 import { type CopyTarget, copiesMax, LogCopy } from '../online/log-copy.ts'
 import { type BackupRun, incomplete } from '../online/run.ts'
@@ -70,6 +71,7 @@ export class Rounds {
   readonly #writer: JournalWriter
   readonly #sources: Sources
   readonly #burstSize: BurstSize
+  readonly #pause = new GrowingPause()
   /** The logs of the newest stored point. */
   #stored: readonly PointLog[]
   /** The monotonic time after which the listing is too old to be used. */
@@ -147,9 +149,9 @@ export class Rounds {
    * the cut cannot be copied, or the error of the disk.
    */
   *takePoint(isLast: () => boolean): Task<BackupCut> {
-    const { pauseMs } = this.#options
+    const repeated = { retryMs: cutRetryMs, growing: this.#pause, isUrgent: isLast }
     this.#passAtMs = this.#run.monotonicMs()
-    const cut = yield* takeCut(this.#run, { pauseMs, retryMs: cutRetryMs })
+    const cut = yield* takeCut(this.#run, this.#options, repeated)
     if (cut.level > latestLevel)
       throw newerFormat('the cluster', `feature level ${cut.level}`, latestLevel)
     this.#level = cut.level
@@ -342,7 +344,7 @@ export class Rounds {
         attempt.obstacle = `${name} could not be copied: ${outcome.obstacle}`
       if (log.restartsWithLoss > restartsWithLoss) {
         this.#options.warn(
-          `retention or compaction deleted entries of ${name} before they were copied, so no restore point has them; raise --rate, or give the topic a longer retention or compaction lag`,
+          `retention or compaction deleted records of ${name} before they were copied, so no restore point has them; raise --rate, or give the topic a longer retention or compaction lag`,
         )
       }
     }

@@ -6,8 +6,9 @@ import { limits } from '@quorate/node/limits/limits'
 import type { Task } from '@quorate/node/scheduling/task'
 import type { PublicPlan } from '@quorate/node/storage/folder/plan'
 import type { ShardId } from '@quorate/node/storage/log/log-entry'
-import { QuorateError } from '@quorate/protocol'
+import { type ErrorCode, QuorateError } from '@quorate/protocol'
 import type { BackupCutReply } from '@quorate/protocol/private'
+import { GrowingPause } from './growing-pause.ts'
 import type { BackupRun } from './run.ts'
 
 export interface CutLog {
@@ -32,50 +33,68 @@ export interface BackupCut {
 const electionMs = 5000
 /** Attempts are this many pauses apart, so that a run which keeps failing leaves the cluster most of its time. */
 const retryPauses = 10
-/** A growing pause is raised after this time, which is longer than a failover takes. */
-const growEveryMs = 15_000
 
 export interface CutOptions {
   /** If true, a partition that has no leader or cannot be read is no error, and makes the backup a salvaged one. */
   readonly partial?: boolean | undefined
-  /**
-   * The longest time for which a node may pause. The default is `limits.backupPauseMs`. With `growing`, it starts at that
-   * default, and grows while the attempts fail.
-   */
+  /** The longest time for which a node may pause. The default is `limits.backupPauseMs`. growing-pause.ts explains `growing`. */
   readonly pauseMs?: number | 'growing' | undefined
-  /** The time after a failed attempt with the default pause. It is otherwise ten times the longest pause. */
-  readonly retryMs?: number | undefined
 }
 
-export function* takeCut(run: BackupRun, options: CutOptions): Task<BackupCut> {
-  const { partial, retryMs = retryPauses * limits.backupPauseMs } = options
-  let pauseMs: number | undefined
+/** What a caller that takes one cut after the other adds to the options. */
+export interface RepeatedCuts {
+  /** The delay after a failed attempt. It does not apply if a node has missed a pause that is longer than the default. */
+  readonly retryMs: number
+  readonly growing: GrowingPause
+  isUrgent(): boolean
+}
+
+export function* takeCut(
+  run: BackupRun,
+  { partial, pauseMs: chosen }: CutOptions,
+  repeated?: RepeatedCuts,
+): Task<BackupCut> {
+  const growing = chosen === 'growing' ? (repeated?.growing ?? new GrowingPause()) : undefined
+  const fixedMs = chosen === 'growing' ? undefined : chosen
+  let delayMs = 0
   function* attempt(waitedMs: number): Task<CallResult<BackupCutReply>> {
-    pauseMs = options.pauseMs === 'growing' ? grownPauseMs(waitedMs) : options.pauseMs
-    const body = {
-      ...(partial && waitedMs >= electionMs && { partial }),
-      ...(pauseMs !== undefined && { pauseMs }),
+    const pauseMs = fixedMs ?? growing?.ms
+    const outcome = yield* askForCut(run, partial === true && waitedMs >= electionMs, pauseMs)
+    if (outcome === 'too old') {
+      const detail =
+        '--max-pause needs a newer version of quorate on every node, and feature level 7'
+      if (growing === undefined) throw new QuorateError('QUORATE_UNSUPPORTED', detail)
+      growing.refused()
+      return yield* attempt(waitedMs)
     }
-    const outcome = yield* run.call({ address: undefined, verb: 'backup-cut', body })
-    const isRefused = 'error' in outcome && outcome.error.code === 'QUORATE_INVALID_REQUEST'
-    // Older versions refuse the field.
-    if (isRefused && typeof options.pauseMs === 'number') {
-      const detail = '--max-pause needs a newer version of quorate on every node'
-      throw new QuorateError('QUORATE_UNSUPPORTED', detail)
-    }
+    // The node that takes the cut names this flag whenever a longer pause would help.
+    const isMissed = 'error' in outcome && outcome.error.message.includes('--max-pause')
+    if (isMissed) growing?.missed(run.monotonicMs(), repeated?.isUrgent() === true)
+    else if ('value' in outcome) growing?.succeeded(run.monotonicMs())
+    const usualMs = repeated?.retryMs ?? retryPauses * limits.backupPauseMs
+    delayMs = isMissed && pauseMs !== undefined ? retryPauses * pauseMs : usualMs
     return outcome
   }
-  const delayMs = (): number => (pauseMs === undefined ? retryMs : retryPauses * pauseMs)
-  return cutOf(yield* run.retry('no cut was possible', attempt, delayMs))
+  return cutOf(yield* run.retry('no cut was possible', attempt, () => delayMs))
 }
 
-/**
- * Returns undefined for the default pause. Nodes that keep missing it are so busy or so far apart that their sends are
- * slow anyway, and a longer pause then does less harm than a backup that stands still.
- */
-function grownPauseMs(waitedMs: number): number | undefined {
-  if (waitedMs < growEveryMs) return undefined
-  return waitedMs < 2 * growEveryMs ? 4 * limits.backupPauseMs : limits.backupPauseMsMax
+/** Returns `too old` if a node's version or the cluster's feature level does not allow choosing the pause. */
+function* askForCut(
+  run: BackupRun,
+  partial: boolean,
+  pauseMs: number | undefined,
+): Task<CallResult<BackupCutReply> | 'too old'> {
+  const body = { ...(partial && { partial }), ...(pauseMs !== undefined && { pauseMs }) }
+  const isRefusal = (error: unknown, code: ErrorCode): boolean =>
+    pauseMs !== undefined && error instanceof QuorateError && error.code === code
+  try {
+    const outcome = yield* run.call({ address: undefined, verb: 'backup-cut', body })
+    const isRefused = 'error' in outcome && isRefusal(outcome.error, 'QUORATE_INVALID_REQUEST')
+    return isRefused ? 'too old' : outcome
+  } catch (error) {
+    if (isRefusal(error, 'QUORATE_UNSUPPORTED')) return 'too old'
+    throw error
+  }
 }
 
 function cutOf({ timeMs, level, plan, topics }: BackupCutReply): BackupCut {

@@ -109,12 +109,35 @@ test.for([75, 250])(
     const { rounds } = journal
     cluster.pass(10_000)
     expect(journal.rounds).toBe(rounds)
-    cluster.pass(30_000)
-    expect(journal.rounds).toBeGreaterThan(rounds)
-    journal.stop()
+    cluster.pass(70_000)
+    expect(journal.rounds).toBeGreaterThan(rounds + 2)
+    journal.finish()
     expect(() => takeBackup(cluster)).toThrow('no cut was possible for 1 minute')
   },
 )
+
+test('a continuous backup that is stopped on a slow cluster allows a longer pause for its last point', () => {
+  begin('urgent')
+  const journal = startJournal(cluster, { pauseMs: 'growing' })
+  const beforeMs = journal.nextPoint()
+  client.produce('near', 'last')
+  delayAll(250)
+  expect(journal.finish()).toBeGreaterThan(beforeMs)
+})
+
+test('a continuous backup keeps the default pause at a feature level that allows no other', () => {
+  cluster = TestCluster.ready('level-6', 3, { level: 6, levelMax: 6 })
+  client = cluster.client('n1')
+  createOn(cluster, client, 'far', ['n2', 'n3', 'n1'])
+  createOn(cluster, client, 'near', ['n1', 'n2', 'n3'])
+  const journal = startJournal(cluster, { pauseMs: 'growing' })
+  journal.nextPoint()
+  delayAll(75)
+  cluster.pass(25_000)
+  cluster.network.healAll()
+  journal.nextPoint()
+  expect(journal.outcome).toBeUndefined()
+})
 
 test('a longer pause ends by itself when its time is over', () => {
   begin('longer')
@@ -145,13 +168,13 @@ test('attempts with a longer pause are further apart', () => {
   expect(backup.finish().backup.manifest.kind).toBe('consistent')
 })
 
-test('`retryMs` sets the time between attempts', () => {
+test('a continuous backup repeats a failed cut sooner than a single one does', () => {
   begin('sooner')
-  delayAll(75)
   const failedAtMs: number[] = []
-  startBackup(cluster, { retryMs: 5000, waiting: () => failedAtMs.push(cluster.simulation.nowMs) })
+  startJournal(cluster, { waiting: () => failedAtMs.push(cluster.simulation.nowMs) }).nextPoint()
+  delayAll(75)
   cluster.until('two attempts have failed', () => failedAtMs.length === 2)
-  expect(Math.floor(((failedAtMs[1] ?? 0) - (failedAtMs[0] ?? 0)) / 1000)).toBe(5)
+  expect((failedAtMs[1] ?? 0) - (failedAtMs[0] ?? 0)).toBeLessThan(1000)
 })
 
 test('a leader that no quorum confirms gives no cut', () => {
