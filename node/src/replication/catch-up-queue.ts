@@ -11,13 +11,16 @@ export interface CatchUpRead {
   /** The number of entries that the peer lacks. */
   readonly lagEntries: number
   readonly bytesMax: number
-  /** Starts the read. It must call `done` once, with the size of the entries that it has passed on. */
+  /** Starts the read. It must not throw, and must call `done` once, with the size of the entries that it has passed on. */
   start(done: (sizeBytes: number) => void): void
 }
 
-/** No read starts while the reads for a peer and the queue of its link have this many bytes together. */
+/**
+ * Reads wait while those for their peer and the queue of its link have this many bytes together. A read in progress counts
+ * with its `bytesMax`, although a single large entry can exceed that.
+ */
 export const catchUpBytesMax: number = 4 * 1024 * 1024
-/** Entries have reached the link's queue within this time after their read. Waiting reads check that queue this often. */
+/** The time that entries are given to reach the link's queue after their read. Waiting reads check that queue this often. */
 const pollMs = 10
 /** One read starts after this time in any case, so that current appends cannot keep the others waiting for ever. */
 export const catchUpWaitMsMax = 100
@@ -55,8 +58,8 @@ export class CatchUpQueue {
     this.#probe = probe
   }
 
-  /** Starts the read now or later. The returned function withdraws it, unless it has started. */
-  add(node: string, read: CatchUpRead): () => void {
+  /** Starts the read now or later. The returned function withdraws it, or returns false if it has started. */
+  add(node: string, read: CatchUpRead): () => boolean {
     const peer = this.#peers.get(node) ?? {
       waiting: Array.from({ length: lagDigitsMax + 1 }, () => new Set<CatchUpRead>()),
       readingBytes: 0,
@@ -71,25 +74,22 @@ export class CatchUpQueue {
     const waiting = peer.waiting[lagDigitsMax - Math.clz32(read.lagEntries)] ?? outOfBounds()
     waiting.add(read)
     this.#startReads(node, peer)
-    return () => void waiting.delete(read)
+    return () => waiting.delete(read)
   }
 
   #startReads(node: string, peer: PeerReads): void {
     // A read from memory ends inside `start`. The loop below then goes on, so that the stack does not grow.
     if (peer.isStarting) return
     const nowMs = this.#host.monotonicMs()
-    if (nowMs - peer.sinceMs >= pollMs) [peer.readBytes, peer.sinceMs] = [0, nowMs]
+    forgetQueued(peer, nowMs)
     peer.isStarting = true
-    try {
-      for (let next = nextOf(peer); next && this.#hasRoom(node, peer, nowMs); next = nextOf(peer)) {
-        const [read = outOfBounds()] = next
-        next.delete(read)
-        peer.startedMs = nowMs
-        this.#start(node, peer, read)
-      }
-    } finally {
-      peer.isStarting = false
+    for (let next = nextOf(peer); next && this.#hasRoom(node, peer, nowMs); next = nextOf(peer)) {
+      const [read = outOfBounds()] = next
+      next.delete(read)
+      peer.startedMs = nowMs
+      this.#start(node, peer, read)
     }
+    peer.isStarting = false
     if (nextOf(peer) === undefined || peer.hasTimer) return
     peer.hasTimer = true
     this.#host.setTimer(() => {
@@ -108,10 +108,15 @@ export class CatchUpQueue {
     peer.readingBytes += read.bytesMax
     read.start((sizeBytes) => {
       peer.readingBytes -= read.bytesMax
+      forgetQueued(peer, this.#host.monotonicMs())
       peer.readBytes += sizeBytes
       this.#startReads(node, peer)
     })
   }
+}
+
+function forgetQueued(peer: PeerReads, nowMs: number): void {
+  if (nowMs - peer.sinceMs >= pollMs) [peer.readBytes, peer.sinceMs] = [0, nowMs]
 }
 
 /** Returns the waiting reads with the smallest lag, or undefined if none is waiting. */

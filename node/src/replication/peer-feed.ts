@@ -12,13 +12,14 @@ type Answer = (input: RaftInput<LogEntry>) => void
 
 interface PendingRead {
   readonly fromIndex: number
-  withdraw?: () => void
+  withdraw?: () => boolean
 }
 
 export class PeerFeed {
   readonly #log: ShardLog
   readonly #source: SnapshotSource
   readonly #answer: Answer
+  readonly #failed: (error: unknown) => void
   readonly #probe: NodeProbe
   readonly #nodes: RaftHostOptions['nodes']
   readonly #catchUps: RaftHostOptions['catchUps']
@@ -30,10 +31,12 @@ export class PeerFeed {
     options: RaftHostOptions,
     committed: () => Configuration,
     answer: Answer,
+    failed: (error: unknown) => void,
   ) {
     const { storage, nodes, admitsSnapshot, recovered } = options
     this.#log = recovered.log
     this.#answer = answer
+    this.#failed = failed
     this.#probe = options.probe
     this.#nodes = nodes
     this.#catchUps = options.catchUps
@@ -60,17 +63,32 @@ export class PeerFeed {
     const read: PendingRead = { fromIndex }
     this.#reads.set(to, read)
     const begin = (done: (sizeBytes: number) => void): void => {
-      const limit = { index: this.#log.lastIndex, bytes: bytesMax }
-      this.#log.read({ index: fromIndex }, limit, (error, previous, entries) => {
-        if (this.#reads.get(to) === read) this.#reads.delete(to)
-        if (error === undefined) this.#answer({ type: 'entries-read', to, previous, entries })
-        done(sizeOfEntries(entries))
-      })
+      // A queued read starts outside the replica's actor, or inside that of another replica.
+      try {
+        this.#read(to, read, bytesMax, done)
+      } catch (error) {
+        done(0)
+        this.#failed(error)
+      }
     }
     const node = this.#nodes.nodeOf(to)
     const lagEntries = lastIndex - fromIndex + 1
     if (this.#catchUps === undefined || node === undefined) begin(() => {})
     else read.withdraw = this.#catchUps.add(node, { lagEntries, bytesMax, start: begin })
+  }
+
+  #read(to: ReplicaId, read: PendingRead, bytes: number, done: (sizeBytes: number) => void): void {
+    const limit = { index: this.#log.lastIndex, bytes }
+    this.#log.read({ index: read.fromIndex }, limit, (error, previous, entries) => {
+      if (this.#reads.get(to) === read) this.#reads.delete(to)
+      if (error === undefined) this.#answer({ type: 'entries-read', to, previous, entries })
+      done(sizeOfEntries(entries))
+    })
+  }
+
+  /** Withdraws the reads that have not started. Call it when the replica stops leading. */
+  withdrawReads(): void {
+    for (const [to, read] of this.#reads) if (read.withdraw?.()) this.#reads.delete(to)
   }
 
   snapshot(to: ReplicaId, offset: number, bytesMax: number): void {

@@ -106,8 +106,12 @@ export class RaftHost {
     this.#feed = this.#feedFrom(applied, commit)
     this.#members = new ShardMembers(this.log, options.nodes, recovered.configuration)
     const committed = () => this.#members.committed
-    this.#peers = new PeerFeed(this.#key, options, committed, (input) =>
-      owner.completeLater({ kind: 'input', input }),
+    this.#peers = new PeerFeed(
+      this.#key,
+      options,
+      committed,
+      (input) => owner.completeLater({ kind: 'input', input }),
+      (error) => this.#failedOutside(error),
     )
     this.#intake = new SnapshotIntake(options.nodes, () => owner.prepare())
     this.#logClock = new LogClock(options.clusterClock, () => this.log.lastAppendTimeMs)
@@ -304,6 +308,7 @@ export class RaftHost {
     this.#ended = true
     this.#timer.end()
     this.#claims.end()
+    this.#peers.withdrawReads()
     this.#options.elections?.leave(this)
   }
 
@@ -599,6 +604,7 @@ export class RaftHost {
     this.#term = term
     this.#leader = leader
     if (leader !== 0) this.#options.elections?.leave(this)
+    if (role !== 'leader') this.#peers.withdrawReads()
     this.log.servesReads = role === 'leader'
     if (startsLeading) this.#due.push(() => this.#termStart())
     this.#owner.roleChanged(role, term, leader)

@@ -17,12 +17,19 @@ export function trimMemoryNear(limitBytes: number): void {
   if (trim === undefined) return
   /** The least unused memory since the last trim. That much cannot be returned, for example because it holds code. */
   let lastingBytes = 0
-  setInterval(() => {
+  const check = (): void => {
     if (process.memoryUsage.rss() < trimmedShare * limitBytes) return
     lastingBytes = Math.min(lastingBytes, unusedBytes())
     if (unusedBytes() - lastingBytes < freedShare * limitBytes) return
     trim()
     lastingBytes = unusedBytes()
+  }
+  setInterval(() => {
+    try {
+      check()
+    } catch {
+      // Measuring opens a file, which fails while the process has no descriptor left. The next check tries again.
+    }
   }, checkEveryMs).unref()
 }
 

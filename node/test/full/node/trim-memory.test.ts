@@ -24,6 +24,28 @@ async function returnedMiB(limitMiB: number) {
   return Number(stdout)
 }
 
+test('a node that has no file descriptor left keeps running', async () => {
+  const program = `
+    import { openSync } from 'node:fs'
+    import { trimMemoryNear } from '${source}'
+    trimMemoryNear(2 ** 20)
+    const { stdout } = process
+    try {
+      for (;;) openSync('/dev/null')
+    } catch (error) {
+      setTimeout(() => stdout.write(error.code), 600)
+    }`
+  const words = [
+    '-c',
+    'ulimit -n 64; exec "$0" "$@"',
+    process.execPath,
+    '--input-type=module',
+    '-e',
+    program,
+  ]
+  expect((await promisify(execFile)('sh', words)).stdout).toBe('EMFILE')
+})
+
 test('a node returns freed buffers to the system only if it is near its limit', async () => {
   const [near, far] = await Promise.all([returnedMiB(400), returnedMiB(4000)])
   expect(near).toBeGreaterThan(200)
