@@ -15,15 +15,11 @@ interface NodeWindow {
   plannedBytes: number
   /** A limit below the one that follows from the rate. It applies if the user's connections exhaust the node's room. */
   bytesMax: number
-  /** When the node last stored a batch, or lacked room for one, while lanes were waiting for the window. */
+  /** When the node last stored a batch while lanes were waiting for the window. */
   crowdedMs: number
   /** The lanes that wait until a request to this node ends. */
   readonly waiting: Set<Lane>
 }
-
-/** Returns false for the other failures. They hold records back because of an outage, so the timeouts must keep running. */
-const isLimitedByRate = ({ error }: WriteResult): boolean =>
-  error === undefined || error === 'QUORATE_OVERLOADED'
 
 export class QuotaWindow {
   readonly #quotas: NodeQuotas
@@ -91,7 +87,9 @@ export class QuotaWindow {
     nowMs: number,
   ): void {
     const node = this.#nodeAt(address)
-    if (node.waiting.size > 0 && results?.some(isLimitedByRate)) node.crowdedMs = nowMs
+    // Failed attempts hold records back because of an outage, so the timeouts of those records must keep running.
+    const isCrowded = node.waiting.size > 0 && results?.some(({ error }) => error === undefined)
+    if (isCrowded) node.crowdedMs = nowMs
     const isOverloaded = results?.[0]?.error === 'QUORATE_OVERLOADED'
     node.bytes -= bytes
     const lacksRoom = isOverloaded && this.#quotas.isSlowing('produce', address)
