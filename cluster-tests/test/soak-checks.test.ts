@@ -144,7 +144,7 @@ const flaws: Record<keyof typeof checks, string[]> = {
   'disk usage levels off': [raise('diskMiB', 6249)],
   'latency levels off': [raise('sendP50Ms', 15), raise('sendP99Ms', 101)],
   'the use of every limit levels off': [
-    raise('limit timersMax', 0.0121),
+    raise('limit timersMax', 0.0136),
     raise('limit heap', 0.34),
     `UPDATE samples SET measures = '{}'`,
   ],
@@ -184,8 +184,11 @@ const flaws: Record<keyof typeof checks, string[]> = {
   'compaction removes old values': [
     `${numbers(17_000)} INSERT INTO found SELECT 'table', 1, i, '', NULL, 1 FROM n`,
   ],
-  'retention by size keeps neither too little nor too much': [
-    `DELETE FROM found WHERE topic = 'bulk' AND offset < 50`,
+  'no record of the last five minutes is deleted': [
+    `UPDATE starts SET start = 1 WHERE topic = 'orders'`,
+  ],
+  'retention by size keeps enough': [`DELETE FROM found WHERE topic = 'bulk' AND offset < 50`],
+  'retention by size keeps no more than two further segments': [
     `${numbers(200)} INSERT INTO found SELECT 'bulk', 0, 1000 + i, '', 2000 + i, 1 FROM n`,
   ],
   'retention by age deletes neither early nor late': [

@@ -6,7 +6,7 @@ import type { SoakLedger } from './ledger.ts'
 import { bulkRecordBytes, minuteMs, tableKeys, topicsOf } from './shape.ts'
 import { readValue } from './values.ts'
 
-/** A restore point is dated when its round begins, and its cut follows within this time. */
+/** The nodes take their parts of a cut within this time of the time that the restore point shows. */
 const cutMsMax = 5_000
 /** Retention may be this late, because it runs periodically and waits for groups and for lagging replicas. */
 const retentionSlackMs = 10 * minuteMs
@@ -44,12 +44,32 @@ const query =
   (ledger, atMs) =>
     ledger.violations(sql.replaceAll('$at', String(atMs)))
 
+/** Returns a check that reports the partitions of `bulk` whose bytes of values meet a condition. */
+function bulkSizeCheck(
+  condition: (limits: { kept: number; segment: number }) => string,
+): AuditCheck {
+  return (ledger) => {
+    const { options } = topicsOf(ledger.shape).find(({ name }) => name === 'bulk')!
+    return ledger.violations(`
+      SELECT format('bulk/%d has %d bytes of values', partition, count(record) * ${bulkRecordBytes})
+      FROM starts LEFT JOIN found USING (topic, partition) WHERE topic = 'bulk' GROUP BY partition
+      HAVING count(record) * ${bulkRecordBytes} ${condition({ kept: options.retentionBytes!, segment: options.segmentBytes! })}`)
+  }
+}
+
 /** The checks of both a restored cluster and the test's own. */
 export const auditChecks = {
   'every record that was readable is at its offset, unless retention has deleted it': query(`
     SELECT format('the record %d is not at %s/%d@%d', d.record, topic, partition, offset)
     FROM deliveries d CROSS JOIN starts USING (topic, partition) LEFT JOIN found USING (topic, partition, offset)
     WHERE at_ms < $at AND offset >= start AND topic <> 'table' AND found.record IS NOT d.record`),
+  'no record of the last five minutes is deleted': query(`
+    SELECT format('the record %d is below the start of %s/%d', record, d.topic, d.partition)
+    FROM records CROSS JOIN deliveries d ON record = records.id CROSS JOIN starts s
+    WHERE started_ms BETWEEN $at - ${5 * minuteMs} AND $at AND at_ms < $at AND d.topic <> 'table'
+      AND s.topic = d.topic AND s.partition = d.partition AND offset < start`),
+  // Headers and the entries of Raft count towards the limit too.
+  'retention by size keeps enough': bulkSizeCheck(({ kept }) => `< ${0.98 * kept}`),
   'no record is there twice': query(`
     SELECT format('the record %d is in %s %d times', record, topic, count(*))
     FROM found WHERE record IS NOT NULL GROUP BY record, topic HAVING count(*) > 1`),
@@ -82,15 +102,9 @@ export const cleanupChecks = {
   'compaction removes old values': query(`
     SELECT format('the compacted topic has %d records', count(*))
     FROM found WHERE topic = 'table' HAVING count(*) > ${tableKeys + uncompactedRecordsMax}`),
-  'retention by size keeps neither too little nor too much': (ledger) => {
-    const { options } = topicsOf(ledger.shape).find(({ name }) => name === 'bulk')!
-    const [kept, segment] = [options.retentionBytes!, options.segmentBytes!]
-    // Headers and the entries of Raft count towards the limit too.
-    return ledger.violations(`
-      SELECT format('bulk/%d has %d bytes of values', partition, count(record) * ${bulkRecordBytes})
-      FROM starts LEFT JOIN found USING (topic, partition) WHERE topic = 'bulk' GROUP BY partition
-      HAVING count(record) * ${bulkRecordBytes} NOT BETWEEN ${0.98 * kept} AND ${kept + 2 * segment}`)
-  },
+  'retention by size keeps no more than two further segments': bulkSizeCheck(
+    ({ kept, segment }) => `> ${kept + 2 * segment}`,
+  ),
   'retention by age deletes neither early nor late': (ledger, atMs) => {
     const { options } = topicsOf(ledger.shape).find(({ name }) => name === 'results')!
     const [keptMs, segmentMs] = [Number(options.retention), options.segmentTime!]

@@ -125,8 +125,17 @@ export class SoakCluster extends LocalCluster {
 
   protected async endProcesses(): Promise<void> {
     this.watch()
+    const stopping = this.nodes.filter(({ id }) => this.#processes.has(id))
     this.#processes.clear()
     await Promise.all(this.nodes.map((node) => node.stop()))
+    for (const node of stopping)
+      if (
+        !node
+          .events()
+          .slice(-20)
+          .some(({ event }) => event === 'node.stopped')
+      )
+        this.#ledger.note('problem', `${node.id} has not stopped in an orderly way`)
     for (const cgroup of this.#cgroups.values()) cgroup.remove()
   }
 
@@ -138,8 +147,12 @@ export class SoakCluster extends LocalCluster {
 
 /** Describes the failures in the nodes' logs of one part of the test. No fault of this test excuses one. */
 export function failuresLoggedIn(logs: string): string[] {
-  return nodeIds.flatMap((id) => {
-    const place = { id, address: '', http: '', data: join(logs, id), command: [] }
-    return loggedFailures(new LocalNode(place), false)
+  return [...nodeIds, 'restored'].flatMap((id) => {
+    const node = new LocalNode({ id, address: '', http: '', data: join(logs, id), command: [] })
+    const crashes = node.events().filter(({ event }) => event === 'node.failed')
+    return [
+      ...loggedFailures(node, false),
+      ...crashes.map((each) => `${id} has logged ${JSON.stringify(each)}`),
+    ]
   })
 }

@@ -14,7 +14,9 @@ process.stdin.on('end', () => interruption.abort()).resume()
 const ledger = new SoakLedger(ledgerFileIn(folder))
 ledger.begin(JSON.parse(shape))
 if (ledger.fact('finished') === undefined) {
-  await runPart(folder, ledger, interruption.signal)
+  await runPart(folder, ledger, interruption.signal).catch((error: unknown) =>
+    ledger.note('problem', `the test could not go on: ${error}`),
+  )
   if (ledger.runMs >= ledger.shape.minutes * minuteMs) ledger.setFact('finished', 'yes')
 }
 const verdicts = judgeSoak(ledger, folder)

@@ -23,7 +23,7 @@ import { SoakIssuer } from './issuer.ts'
 import type { SoakLedger } from './ledger.ts'
 import { createNetwork, roundTripMs } from './network.ts'
 import { deliveryMsMax, missingDeliveries } from './record-checks.ts'
-import { audit, restoreRegularly } from './restores.ts'
+import { audit, newestPointMs, restoreRegularly } from './restores.ts'
 import { takeSamples } from './sampler.ts'
 import { SoakSenders, timerDelayMsMax } from './senders.ts'
 import { minuteMs, nodeIds, topicsOf } from './shape.ts'
@@ -54,7 +54,7 @@ export async function runPart(folder: string, ledger: SoakLedger, signal: AbortS
 
 async function runLoad(context: SoakContext, part: number, interrupted: AbortSignal) {
   const { ledger, issuer } = context
-  const leftMs = Math.max(0, ledger.shape.minutes * minuteMs - ledger.runMs)
+  const leftMs = 1_000 + Math.max(0, ledger.shape.minutes * minuteMs - ledger.runMs)
   const signal = AbortSignal.any([interrupted, AbortSignal.timeout(leftMs)])
   const native = await connectWith(context, { tokenFile: issuer.tokenFileOf('native') })
   const bulk = await connectWith(context, { tokenFile: issuer.tokenFileOf('bulk') })
@@ -75,7 +75,8 @@ async function runLoad(context: SoakContext, part: number, interrupted: AbortSig
   const haveCaughtUp = () => missingDeliveries(ledger, recentId).length === 0
   const patience = { timeoutMs: deliveryMsMax, everyMs: 1_000 }
   await waitUntil('the readers have caught up', haveCaughtUp, patience).catch(reportTo(ledger))
-  if ((await programs.backup.stop()) !== 0)
+  // A command that is still taking its first backup has no last point to store.
+  if ((await programs.backup.stop()) !== 0 && (await newestPointMs(context.cluster.folder)) > 0)
     ledger.note('problem', 'the continuous backup has not stored a last point')
   await Promise.all(programs.all.map((program) => program.stop()))
   await Promise.all([native.close(), bulk.close()])

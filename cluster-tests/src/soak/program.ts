@@ -14,6 +14,7 @@ export interface SoakProgramOptions {
 }
 
 const restartDelayMs = 2_000
+const replyTimeoutMs = 300_000
 
 export class SoakProgram {
   readonly name: string
@@ -38,7 +39,12 @@ export class SoakProgram {
   async ask<Reply>(request: object): Promise<Reply | undefined> {
     if (this.#restart !== undefined) return undefined
     this.#child.stdin!.write(`${JSON.stringify(request)}\n`)
+    const timer = setTimeout(() => {
+      this.#ledger.note('problem', `${this.name} has not answered within five minutes`)
+      this.kill()
+    }, replyTimeoutMs)
     const line = await new Promise<string | undefined>((resolve) => this.#waiting.push(resolve))
+    clearTimeout(timer)
     return line === undefined ? undefined : (JSON.parse(line) as Reply)
   }
 

@@ -78,7 +78,7 @@ async function restore({ cluster, logs }: SoakContext, at: string): Promise<stri
 }
 
 /** Returns 0 while there is no backup. */
-async function newestPointMs(folder: string): Promise<number> {
+export async function newestPointMs(folder: string): Promise<number> {
   const list = [quorateScript, 'backup', 'ls', backupFolderIn(folder), '-o', 'jsonl']
   const { exitCode, stdout } = await runCommand(process.execPath, list, { timeoutMs })
   return exitCode === 0 ? Date.parse(JSON.parse(stdout.trimEnd().split('\n').at(-1)!).time) : 0

@@ -31,10 +31,13 @@ const allowed: Readonly<Record<string, AllowedGrowth>> = {
   openFiles: { share: 0, step: 20 },
   // The step is the size of two WAL files.
   diskMiB: { share: 0.02, step: 128 },
+  'limit memory': { share: 0.1, step: 0 },
+  'limit heap': { share: 0.1, step: 0 },
   sendP50Ms: { share: 0.5, step: 2 },
   sendP99Ms: { share: 1, step: 20 },
 }
-const allowedForLimits: AllowedGrowth = { share: 0.1, step: 0.001 }
+/** The other limits follow the rate of the calls, which varies with the machine's speed. A steady leak would rise by 130%. */
+const allowedForLimits: AllowedGrowth = { share: 0.25, step: 0.001 }
 
 export interface NodeRun {
   readonly node: string

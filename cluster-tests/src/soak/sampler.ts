@@ -36,12 +36,13 @@ export async function takeSamples(context: SoakContext, part: number, signal: Ab
     const measure = async (node: LocalNode): Promise<void> => {
       const { limits, own, backupMs } = await measureNode(node, cluster.credentials)
       // A limit of partitions shows on their leader, so only the maximum over all nodes is steady.
-      for (const [name, value] of limits)
+      // The limit `disk` is left out, because it depends on what else is on the machine's disk.
+      for (const [name, value] of limits.filter(([name]) => name !== `${limitPrefix}disk`))
         if (processLimits.includes(name)) own[name] = value
         else shared[name] = Math.max(shared[name] ?? 0, value)
-      const age = Math.round((Date.now() - Math.max(backupMs, startedMs)) / 1000)
-      if (backupMs > startedMs || Date.now() > startedMs + firstBackupMs)
-        shared['backupAgeSeconds'] = Math.min(shared['backupAgeSeconds'] ?? age, age)
+      const sinceMs = backupMs > startedMs ? backupMs : startedMs + firstBackupMs
+      const age = Math.max(0, Math.round((Date.now() - sinceMs) / 1000))
+      shared['backupAgeSeconds'] = Math.min(shared['backupAgeSeconds'] ?? age, age)
       store(node.id, own)
     }
     await Promise.allSettled(cluster.nodes.map(measure))

@@ -87,7 +87,7 @@ export class SoakSenders {
         this.#lanes.push(this.#repeat(kind, calls[kind]))
   }
 
-  /** Lets each lane make a last call. That call must succeed, so the cluster must be healthy. */
+  /** Lets each lane make a last call. An error of that call is a problem, so the cluster must be healthy. */
   async finish(): Promise<void> {
     this.#stopping.abort()
     await Promise.all(this.#lanes)
