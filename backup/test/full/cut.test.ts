@@ -7,6 +7,7 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { jsonBytes } from '../../../node/test/handlers/fake-node.ts'
 import type { Pending, TestClient } from '../../../node/test/node/client.ts'
 import { TestCluster } from '../../../node/test/node/cluster.ts'
+import { GrowingPause } from '../../src/online/growing-pause.ts'
 import { createOn, fill } from '../online-rig.ts'
 import { startBackup, takeBackup } from '../take-backup.ts'
 import { startJournal } from '../take-journal.ts'
@@ -115,6 +116,16 @@ test.for([75, 250])(
     expect(() => takeBackup(cluster)).toThrow('no cut was possible for 1 minute')
   },
 )
+
+test('a grown pause shrinks again when the nodes have met it for five minutes', () => {
+  const pause = new GrowingPause()
+  for (const atMs of [0, 15_000, 16_000, 31_000]) pause.missed(atMs, false)
+  const after = (atMs: number) => {
+    pause.succeeded(atMs)
+    return pause.ms
+  }
+  expect([330_000, 331_000, 332_000, 631_000].map(after)).toEqual([1000, 400, 400, undefined])
+})
 
 test('a continuous backup that is stopped on a slow cluster allows a longer pause for its last point', () => {
   begin('urgent')

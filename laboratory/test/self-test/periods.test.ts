@@ -32,6 +32,7 @@ const periods: Readonly<Record<string, 'calendar' | 'timers' | 'option'>> = {
   'backup/src/files/shared-bucket.ts overtakenMs': 'calendar',
   'backup/src/files/shared-bucket.ts sparedMs': 'calendar',
   'backup/src/journal/pruning.ts abandonedMs': 'calendar',
+  'backup/src/online/growing-pause.ts keptMs': 'timers',
   'backup/src/online/run.ts giveUpMs': 'timers',
   'backup/src/prepared/catch-up.ts recentMs': 'calendar',
   'backup/src/standby/stall-watch.ts stallMs': 'timers',

@@ -36,8 +36,8 @@ export function undecidableShards(
       isDamaged,
     }))
   })
-  const byShard = Map.groupBy(replicas, ({ key }) => key)
-  return [...byShard].filter(([, ofShard]) => needsAbsentVoter(ofShard)).map(([key]) => key)
+  const shards = [...new Set(replicas.map(({ key }) => key))]
+  return shards.filter((shard) => needsAbsentVoter(replicas.filter(({ key }) => key === shard)))
 }
 
 /** Whether one of a shard's present replicas has an unreadable entry that only an absent voter can decide. */
