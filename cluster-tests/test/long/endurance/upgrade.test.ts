@@ -27,7 +27,7 @@ const fillRecords = partitions * Math.ceil(storedBytes / fillRecordBytes / parti
 const sendsPerSecond = 100
 /**
  * Only the old processes get these options. With its default timeouts, version 0.4.0 falls into elections that never
- * end when three nodes with this many busy partitions share two cores. The upgraded nodes run with the defaults.
+ * end if nodes with this many busy partitions lack CPU time. The upgraded nodes run with the defaults.
  */
 const oldArguments = ['--election-timeout-min-ms', '3000', '--election-timeout-max-ms', '4500']
 /** The `TimeoutStopSec` of the systemd unit in docs/start/installing.md. */
