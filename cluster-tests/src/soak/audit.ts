@@ -63,10 +63,11 @@ export const auditChecks = {
     SELECT format('the record %d is not at %s/%d@%d', d.record, topic, partition, offset)
     FROM deliveries d CROSS JOIN starts USING (topic, partition) LEFT JOIN found USING (topic, partition, offset)
     WHERE at_ms < $at AND offset >= start AND topic <> 'table' AND found.record IS NOT d.record`),
+  // A small `bulk` can be replaced within that time, so it has the next check instead.
   'no record of the last five minutes is deleted': query(`
     SELECT format('the record %d is below the start of %s/%d', record, d.topic, d.partition)
     FROM records CROSS JOIN deliveries d ON record = records.id CROSS JOIN starts s
-    WHERE started_ms BETWEEN $at - ${5 * minuteMs} AND $at AND at_ms < $at AND d.topic <> 'table'
+    WHERE started_ms BETWEEN $at - ${5 * minuteMs} AND $at AND at_ms < $at AND d.topic NOT IN ('table', 'bulk')
       AND s.topic = d.topic AND s.partition = d.partition AND offset < start`),
   // Headers and the entries of Raft count towards the limit too.
   'retention by size keeps enough': bulkSizeCheck(({ kept }) => `< ${0.98 * kept}`),

@@ -42,8 +42,12 @@ export async function restoreRegularly(context: SoakContext, signal: AbortSignal
 }
 
 /** Runs audit-main.ts, and resolves with the number of records that it has read, in words. */
-export function audit(folder: string, ...restored: string[]): Promise<string> {
-  return output(fileURLToPath(new URL('./audit-main.ts', import.meta.url)), folder, ...restored)
+export async function audit(folder: string, ...restored: string[]): Promise<string> {
+  const words = [fileURLToPath(new URL('./audit-main.ts', import.meta.url)), folder, ...restored]
+  const { exitCode, stdout, stderr } = await runCommand(process.execPath, words, { timeoutMs })
+  if (exitCode !== 0) throw new Error(`the audit could not finish: ${stderr}`)
+  process.stderr.write(stderr)
+  return stdout
 }
 
 async function restore({ cluster, logs }: SoakContext, at: string): Promise<string> {
