@@ -19,11 +19,11 @@ type RegistrarParts = Pick<
 >
 
 /**
- * The maximum number of reports about single replicas that a node has in flight. The metadata leader commits one request
- * at a time, and replacing a node causes a report for each partition. Without this limit, those reports would fill the
- * queues, and the requests of clients and of starting nodes would time out or be refused.
+ * The maximum number of reports about single replicas that a node has in flight. Replacing a node causes a report for
+ * each partition. Without this limit, those reports would fill the queues, and the requests of clients and of starting
+ * nodes would time out or be refused. It is half of the requests that metadata/request-router.ts keeps in flight.
  */
-const replicaReportsMax = 8
+const replicaReportsMax = 32
 
 export class Registrar {
   readonly #parts: RegistrarParts

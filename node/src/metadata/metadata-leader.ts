@@ -1,8 +1,8 @@
-// The part of the metadata actor that exists while this replica is the leader. It proposes requests one at a
-// time, confirms linearizable reads and proposes the planner's steps. It accepts nothing until an entry of
+// The part of the metadata actor that exists while this replica is the leader. It proposes requests in their
+// order, confirms linearizable reads and proposes the planner's steps. It accepts nothing until an entry of
 // its own term has been applied, because only then is its state up to date.
 //
-// Each request takes one quorum write, so requests can arrive faster than they commit. The leader therefore spends no
+// Most requests take one quorum write each, so they can arrive faster than they commit. The leader therefore spends no
 // write on a request whose deadline has passed, and only one on all attempts of a request. Otherwise an overload would
 // outlast its cause, while the leader works for callers that have left and every new caller times out.
 
@@ -41,13 +41,22 @@ interface Queued {
   readonly attempts: Respond<ProposalResult>[]
 }
 
+/**
+ * The requests that can share a write with the request before them, because their commands do not depend on the state.
+ * Replacing a node causes one such report for each of its replicas.
+ */
+const batchedKinds: ReadonlySet<MetadataRequest['kind']> = new Set([
+  'replicas-changed',
+  'confirm-drop',
+])
+
 export class MetadataLeader {
   readonly #dependencies: MetadataLeaderDependencies
   readonly #reads = new Map<number, Respond<number>>()
-  /** The requests that have no answer yet, by their id and in the order of arrival. The proposed one is the first. */
+  /** The requests that have no answer yet, by their id and in the order of arrival. The proposed ones come first. */
   readonly #queue = new Map<string, Queued>()
-  /** The request whose command is in the log but not yet applied. */
-  #proposed: { readonly index: number; readonly queued: Queued } | undefined
+  /** The requests whose commands are in the log but not yet applied, by the index of the entry. */
+  readonly #proposed = new Map<number, Queued>()
   #ready = false
   #proposeAsked = false
   #readIds = 0
@@ -112,29 +121,37 @@ export class MetadataLeader {
   }
 
   /**
-   * Proposes the next queued request. Only one command is in flight at a time, because its placement and ids must be
-   * computed from a state that includes the previous command.
+   * Proposes the next queued request, together with the reports that directly follow it. Only one write is in flight at
+   * a time, because the placement and the ids in a command must be computed from a state that includes all earlier ones.
    *
    * Nothing is proposed during a leadership transfer. The successor would lack the entry and lose its election, which
    * would leave the cluster without a metadata leader for an election timeout.
    */
   proposeNext(): void {
     this.#proposeAsked = false
-    while (this.#proposed === undefined) {
-      const [next] = this.#queue.values()
-      if (next === undefined) return
+    while (this.#proposed.size === 0 && this.#queue.size > 0) {
       const { host, proposeLater } = this.#dependencies
       if (host.inspect().transferring !== 0) {
         proposeLater()
         return
       }
-      const payload = this.#commandOf(next)
-      if (payload === undefined) continue
+      const commands = this.#nextCommands()
+      if (commands.size === 0) return
       const run = host.draft()
-      const { index } = run.add(EntryType.metadata, chunksOf(payload))
-      this.#proposed = { index, queued: next }
+      for (const [queued, payload] of commands)
+        this.#proposed.set(run.add(EntryType.metadata, chunksOf(payload)).index, queued)
       host.propose(run)
     }
+  }
+
+  #nextCommands(): Map<Queued, Uint8Array> {
+    const commands = new Map<Queued, Uint8Array>()
+    for (const queued of this.#queue.values()) {
+      if (commands.size > 0 && !batchedKinds.has(queued.request.kind)) break
+      const payload = this.#commandOf(queued)
+      if (payload !== undefined) commands.set(queued, payload)
+    }
+    return commands
   }
 
   /**
@@ -180,16 +197,16 @@ export class MetadataLeader {
   }
 
   /**
-   * Called for each applied entry. If it is the proposed one, responds to its request. Comparing indexes is enough,
-   * because no other entry can take the proposed index while this replica leads.
+   * Called for each applied entry. If it is a proposed one, responds to its request. Comparing indexes is enough,
+   * because no other entry can take a proposed index while this replica leads.
    */
   applied(entry: LogEntry, { reply, change }: MetadataResult): void {
     if (entry.term === this.#dependencies.host.term) this.#ready = true
     const kind = change?.kind
     this.#planAgain ||= kind !== undefined && kind !== 'topic-created' && kind !== 'groups-changed'
-    if (this.#proposed?.index !== entry.index) return
-    const { queued } = this.#proposed
-    this.#proposed = undefined
+    const queued = this.#proposed.get(entry.index)
+    if (queued === undefined) return
+    this.#proposed.delete(entry.index)
     if (reply === undefined) throw new Error(`metadata entry ${entry.index} has no reply`)
     this.#answer(queued, { value: { index: entry.index, reply } })
   }
@@ -200,15 +217,15 @@ export class MetadataLeader {
   }
 
   /**
-   * Fails all requests when this replica stops leading. The request that was already proposed may still commit, but the
+   * Fails all requests when this replica stops leading. The requests that were already proposed may still commit, but the
    * queued ones cannot.
    */
   close(): void {
-    const proposed = this.#proposed
-    this.#proposed = undefined
-    if (proposed !== undefined) {
+    const proposed = [...this.#proposed.values()]
+    this.#proposed.clear()
+    for (const queued of proposed) {
       this.#dependencies.probe.reached('metadata.outcome-unknown')
-      this.#answer(proposed.queued, {
+      this.#answer(queued, {
         error: new QuorateError('QUORATE_UNKNOWN_OUTCOME', 'metadata'),
       })
     }
@@ -219,7 +236,7 @@ export class MetadataLeader {
   }
 
   #askToPropose(): void {
-    if (this.#proposeAsked || this.#proposed !== undefined) return
+    if (this.#proposeAsked || this.#proposed.size > 0) return
     this.#proposeAsked = true
     this.#dependencies.proposeSoon()
   }

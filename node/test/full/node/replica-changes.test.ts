@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { TestCluster } from '../../node/cluster.ts'
 
-test('the metadata log serves clients and a starting node while it records the replacement of many replicas', () => {
+test('the metadata log records the replacement of many replicas in few writes, and serves clients meanwhile', () => {
   const cluster = TestCluster.ready('many-reports', 3)
   const client = cluster.client('n2')
   client.create('wide', { partitions: 200 })
@@ -12,19 +12,15 @@ test('the metadata log serves clients and a starting node while it records the r
   cluster.crash('n3', 'power')
   cluster.pass(5000)
   cluster.join('node-replace', 'n3', client)
-  // With slow disks, a metadata commit takes about 100 ms. Each of the 200 partitions needs one to record its new replica.
+  // With slow disks, a metadata commit takes about 100 ms. One commit for each of the 200 partitions would take 20 s.
   for (const name of cluster.names) cluster.node(name).disk.slow(100)
-  for (let seconds = 0; seconds < 60 && moving() > 190; seconds += 1) cluster.pass(1000)
+  for (let steps = 0; steps < 600 && moving() === 200; steps += 1) cluster.pass(100)
+  expect(moving()).toBeGreaterThan(100)
 
   const askedMs = cluster.simulation.nowMs
   client.call('create', 'other', { partitions: 1 })
-  expect(cluster.simulation.nowMs - askedMs).toBeLessThan(3000)
-  cluster.crash('n3')
-  cluster.start('n3')
-  cluster.until('n3 is ready', () => cluster.isReady('n3'))
-  expect(moving()).toBeGreaterThan(50)
-
-  for (let seconds = 0; seconds < 60 && moving() > 0; seconds += 1) cluster.pass(1000)
+  expect(cluster.simulation.nowMs - askedMs).toBeLessThan(1000)
+  cluster.pass(3000)
   expect(moving()).toBe(0)
   expect(cluster.defects).toEqual([])
 })
