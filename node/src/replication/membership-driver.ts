@@ -4,6 +4,7 @@
 
 import type { Clock } from '@quorate/actors'
 import type { ReplicaId } from '@quorate/raft'
+import { limits } from '../limits/limits.ts'
 import type { LogFields } from '../observe/log.ts'
 import type { NodeProbe } from '../observe/probes.ts'
 import { handOversMax, type MembershipStep, nextStep } from './membership.ts'
@@ -30,19 +31,40 @@ export interface DriverDependencies {
   event(name: string, fields: LogFields): void
 }
 
+/** The pause between two ticks grows to this part of the time for which a change has made no progress. */
+const pausePart = 1 / 8
+const pauseMsMax = 5_000
+
 export class MembershipDriver {
   readonly #dependencies: DriverDependencies
   #handOvers = 0
   #telling = false
   /** The reason for waiting that was logged last. An unchanged reason is not logged again. */
   #waitsFor = ''
+  /** The monotonic time at which the change began or last made progress. It is undefined between changes. */
+  #progressMs: number | undefined
 
   constructor(dependencies: DriverDependencies) {
     this.#dependencies = dependencies
   }
 
-  /** Performs the next step of the membership change. Returns true if `tick` must be called again. */
-  tick(): boolean {
+  /**
+   * Performs the next step of the membership change. Returns the pause before the next tick, or undefined if nothing is
+   * left to do. The pause grows during a long wait, because thousands of shards can be waiting for one new node.
+   */
+  tick(): number | undefined {
+    if (!this.#step()) {
+      this.#progressMs = undefined
+      return undefined
+    }
+    const nowMs = this.#dependencies.clock.monotonicMs()
+    this.#progressMs ??= nowMs
+    const pauseMs = Math.floor(pausePart * (nowMs - this.#progressMs))
+    return Math.min(pauseMsMax, Math.max(limits.membershipIntervalMs, pauseMs))
+  }
+
+  /** Returns false if the change is complete. */
+  #step(): boolean {
     const { desired, nodes } = this.#dependencies
     const wanted = desired()
     if (wanted === undefined) return false
@@ -64,6 +86,7 @@ export class MembershipDriver {
       if (replicas.length > 0) step = { kind: 'wait', reason: 'nodes-unknown', replicas }
     }
     this.#tellWhy(step)
+    if (step.kind === 'propose' || step.kind === 'hand-over') this.#progressMs = undefined
     switch (step.kind) {
       case 'done':
         if (!isInFlight(wanted)) return false

@@ -382,8 +382,8 @@ export class ReplicaShell<Machine extends MaintainedMachine> implements RaftHost
   #tickMembers(): void {
     if (!this.#owner.leading) return
     this.#members ??= this.#driver(this.recoveredHost)
-    if (!this.#members.tick()) return
-    this.#context.setTimer('members', limits.membershipIntervalMs, { type: 'members' })
+    const pauseMs = this.#members.tick()
+    if (pauseMs !== undefined) this.#context.setTimer('members', pauseMs, { type: 'members' })
   }
 
   #driver(host: RaftHost): MembershipDriver {
