@@ -53,6 +53,11 @@ export const topicSizesMethod: PeerMethod<object, TopicSizes, Context> = {
 const pauseMsMin = 400
 /** The pause grows by 1 ms for this many users, topics and partitions, each counted once for every node. */
 const itemsPerMs = 30
+/**
+ * That part of the pause is this many times longer while no user is at its cap. Nobody waits for a periodic measurement
+ * then, and a user that sends much causes measurements of its own.
+ */
+const relaxedFactor = 10
 /** A measurement that requests are waiting for comes after this part of the pause. */
 const urgentPart = 0.1
 /** A measurement waits this long for the nodes. For a slower node, it uses that node's previous answer. */
@@ -81,7 +86,8 @@ export class DiskMeter implements DiskGauge {
   #isBusy = false
   #isWanted = false
   #endedMs = Number.NEGATIVE_INFINITY
-  #pauseMs = pauseMsMin
+  /** The pause that the size of the cluster calls for. */
+  #sizePauseMs = 0
 
   constructor(context: Context, log: Pick<EventLog, 'info' | 'warn'>) {
     this.#context = context
@@ -104,7 +110,9 @@ export class DiskMeter implements DiskGauge {
   tick(): void {
     const { host, diskCaps } = this.#context
     if (this.#cappedUsers().length === 0 && diskCaps.isEmpty) return
-    if (!this.#isBusy && host.monotonicMs() - this.#endedMs >= this.#pauseMs) this.measureSoon()
+    const factor = diskCaps.users().some((user) => diskCaps.isExceeded(user)) ? 1 : relaxedFactor
+    const pauseMs = Math.max(pauseMsMin, factor * this.#sizePauseMs)
+    if (!this.#isBusy && host.monotonicMs() - this.#endedMs >= pauseMs) this.measureSoon()
   }
 
   measureSoon(): void {
@@ -112,7 +120,8 @@ export class DiskMeter implements DiskGauge {
     if (this.#isBusy) return
     this.#isBusy = true
     const { host } = this.#context
-    const delayMs = Math.max(0, this.#endedMs + urgentPart * this.#pauseMs - host.monotonicMs())
+    const pauseMs = urgentPart * Math.max(pauseMsMin, this.#sizePauseMs)
+    const delayMs = Math.max(0, this.#endedMs + pauseMs - host.monotonicMs())
     host.after(Math.ceil(delayMs), () => runTask(inBackground(this.#context), this.#measure()))
   }
 
@@ -175,7 +184,7 @@ export class DiskMeter implements DiskGauge {
       this.#report(name)
     }
     const items = topics.reduce((sum, { partitions }) => sum + 1 + partitions.length, users.size)
-    this.#pauseMs = Math.max(pauseMsMin, (items * this.nodeCount()) / itemsPerMs)
+    this.#sizePauseMs = (items * this.nodeCount()) / itemsPerMs
   }
 
   /** Returns the index of these topics, which is built again only if a topic has been created or deleted. */

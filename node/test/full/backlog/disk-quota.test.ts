@@ -443,3 +443,19 @@ test('doctor names a user that was refused at its cap for the topics of that use
   expect(diagnose(rig.owner, other.topic).verdict).toBe('healthy')
   expect(diagnose(rig.as([`consume ${tenant.topic}`]), tenant.topic).verdict).toBe('healthy')
 })
+
+test('a cluster with many partitions measures rarely, unless a user is at its cap', () => {
+  rig = new RightsRig(3).lock()
+  rig.create('wide', { partitions: 1000, replicas: 1 })
+  const tenant = new Tenant()
+  const measurementsInSixSeconds = (): number => {
+    using measured = vi.spyOn(topicSizesMethod, 'serve')
+    rig.cluster.pass(6000)
+    // Each of the three nodes asks all three.
+    return measured.mock.calls.length / 9
+  }
+  expect(measurementsInSixSeconds()).toBeLessThanOrEqual(6)
+  tenant.fill()
+  expect(tenant.send()).toBe(exceeded)
+  expect(measurementsInSixSeconds()).toBeGreaterThanOrEqual(10)
+})
