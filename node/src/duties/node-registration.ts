@@ -7,6 +7,7 @@ import type { MetadataLog } from '../handlers/common/context.ts'
 import { type MetadataProposal, withRequestId } from '../handlers/common/metadata.ts'
 import { limits } from '../limits/limits.ts'
 import type { ProposalResult } from '../metadata/metadata-message.ts'
+import type { MetadataRequest } from '../metadata/metadata-request.ts'
 import type { ReplicasNow } from '../replication/places.ts'
 import { IoGate } from '../scheduling/io-gate.ts'
 import type { ShardId } from '../storage/log/log-entry.ts'
@@ -19,15 +20,18 @@ type RegistrarParts = Pick<
 >
 
 /**
- * The maximum number of reports about single replicas that a node has in flight. Replacing a node causes a report for
- * each partition. Without this limit, those reports would fill the queues, and the requests of clients and of starting
- * nodes would time out or be refused. It is half of the requests that metadata/request-router.ts keeps in flight.
+ * The maximum number of reports about moved or deleted replicas that a node has in flight. Replacing a node causes a report
+ * for each partition. Without this limit, those reports would fill the queues, and the requests of clients and of starting
+ * nodes would time out or be refused.
  */
 const replicaReportsMax = 32
+/** The same limit for reports about lost replicas. It is lower because each of these takes a write of its own. */
+const lossReportsMax = 8
 
 export class Registrar {
   readonly #parts: RegistrarParts
   readonly #replicaReports = new IoGate(replicaReportsMax)
+  readonly #lossReports = new IoGate(lossReportsMax)
   /**
    * The metadata index from which the stored zone and Kafka address can be compared with the node's own. It is infinite
    * until the node is registered, and while a report of either is in flight.
@@ -86,12 +90,9 @@ export class Registrar {
 
   /** Asks for the replacement of a local replica that has lost its durable state. */
   replaceReplica(shard: ShardId, replicaId: number): void {
-    this.#reportReplica({
-      kind: 'replace-replica',
-      ...shard,
-      nodeId: this.#parts.nodeId,
-      replicaId,
-    })
+    const { nodeId, open } = this.#parts
+    const change = { kind: 'replace-replica', ...shard, nodeId, replicaId } as const
+    this.#propose(withRequestId(open.context(), change), this.#lossReports)
   }
 
   /**
@@ -124,22 +125,31 @@ export class Registrar {
     }
   }
 
+  /**
+   * Proposes a report that is safe to apply twice. Its request id does not begin with the node id, so that a burst of
+   * reports does not evict the replies that are stored to deduplicate this node's other requests.
+   */
   #reportReplica(change: MetadataProposal, committed?: () => void): void {
-    this.#tell(change, committed, this.#replicaReports)
+    const request = withRequestId(this.#parts.open.context(), change)
+    const requestId = `$report/${request.requestId}`
+    this.#propose({ ...request, requestId }, this.#replicaReports, committed)
   }
 
-  /** Proposes a change until it is answered. All attempts share one request id, so the change is applied only once. */
-  #tell(change: MetadataProposal, committed?: (index: number) => void, gate?: IoGate): void {
-    const request = withRequestId(this.#parts.open.context(), change)
+  #tell(change: MetadataProposal, committed: (index: number) => void): void {
+    this.#propose(withRequestId(this.#parts.open.context(), change), undefined, committed)
+  }
+
+  /** Proposes a request until it is answered. All attempts share its request id. */
+  #propose(request: MetadataRequest, gate?: IoGate, committed?: (index: number) => void): void {
     this.#untilAnswered<ProposalResult>(
       (log, deadlineMs, done) => log.propose(request, deadlineMs, done),
       ({ index, reply }) => {
         if (reply.error !== undefined) {
           const { log } = this.#parts.environment
           const { code, detail } = reply.error
-          if (change.kind === 'register-node')
+          if (request.kind === 'register-node')
             log.error('node.registration-refused', { code, detail })
-          else log.info('node.request-refused', { kind: change.kind, code, detail })
+          else log.info('node.request-refused', { kind: request.kind, code, detail })
         }
         committed?.(index)
       },

@@ -204,7 +204,8 @@ export const limitTable = {
     value: 250,
     unit: 'ms',
     error: 'none',
-    about: 'Shortest interval at which a leader checks the progress of a change to its set of replicas.',
+    about:
+      'Shortest interval at which a leader checks the progress of a change to its set of replicas.',
   },
   catchUpHoldMs: {
     value: 300_000,

@@ -7,7 +7,8 @@
 // `apply` checks them.
 //
 // `requestId` has the form `<node id>/<anything>` and is never reused for another request. A proposer that
-// does not know the outcome of its command proposes it again with the same id, and receives the first reply.
+// does not know the outcome of its command proposes it again with the same id, and receives the first reply. The
+// commands that are safe to apply twice may have `$planner` or `$report` in place of the node id.
 
 import { isLetterTopic, QuorateError, validGroupName, validTopicPattern } from '@quorate/protocol'
 import {

@@ -22,7 +22,7 @@ export function letterTopicOf(state: MetadataState, group: string): TopicMetadat
 
 /**
  * Describes the dead-letter topic to create. The group cannot be removed before the resulting command is
- * applied, because the leader proposes only one command at a time.
+ * applied, because the leader builds it only when all earlier commands have been applied.
  */
 export function letterTopicShape(state: MetadataState, groupId: number): LetterTopicShape {
   const record = state.groups.records.get(groupId)

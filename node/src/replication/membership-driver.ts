@@ -43,6 +43,8 @@ export class MembershipDriver {
   #waitsFor = ''
   /** The monotonic time at which the change began or last made progress. It is undefined between changes. */
   #progressMs: number | undefined
+  /** The sum of the last indexes that the awaited replicas had stored at the previous tick. */
+  #awaitedMatch = 0
 
   constructor(dependencies: DriverDependencies) {
     this.#dependencies = dependencies
@@ -86,7 +88,7 @@ export class MembershipDriver {
       if (replicas.length > 0) step = { kind: 'wait', reason: 'nodes-unknown', replicas }
     }
     this.#tellWhy(step)
-    if (step.kind === 'propose' || step.kind === 'hand-over') this.#progressMs = undefined
+    if (this.#isProgress(step)) this.#progressMs = undefined
     switch (step.kind) {
       case 'done':
         if (!isInFlight(wanted)) return false
@@ -102,6 +104,16 @@ export class MembershipDriver {
       case 'wait':
         return true
     }
+  }
+
+  /** Returns true if the step changes something, or if a replica that it waits for has stored more entries. */
+  #isProgress(step: MembershipStep): boolean {
+    if (step.kind !== 'wait') return step.kind !== 'done'
+    const before = this.#awaitedMatch
+    const { progress } = this.#dependencies.host.inspect()
+    const awaited = progress.filter(({ id }) => step.replicas.includes(id))
+    this.#awaitedMatch = awaited.reduce((sum, { match }) => sum + match, 0)
+    return this.#awaitedMatch > before
   }
 
   #nextStep(

@@ -33,15 +33,19 @@ function waitingDriver() {
   return { world, driver: new MembershipDriver(dependencies as unknown as DriverDependencies) }
 }
 
-test('a leader checks a change less often the longer it waits, and often again after the next step', () => {
+test('a leader checks a change less often the longer it waits, and often again when the learner advances', () => {
   const { world, driver } = waitingDriver()
   const pausesMs = [0, 2_000, 8_000, 600_000].map((nowMs) => {
     world.nowMs = nowMs
     return driver.tick()
   })
   expect(pausesMs).toEqual([250, 250, 1_000, 5_000])
+  world.learnerMatch = 1
+  expect(driver.tick()).toBe(250)
   expect(world.proposals).toBe(0)
 
+  world.nowMs += 600_000
+  expect(driver.tick()).toBe(5_000)
   world.learnerMatch = 5
   expect(driver.tick()).toBe(250)
   expect(world.proposals).toBe(1)

@@ -54,8 +54,8 @@ const pauseMsMin = 400
 /** The pause grows by 1 ms for this many users, topics and partitions, each counted once for every node. */
 const itemsPerMs = 30
 /**
- * That part of the pause is this many times longer while no user is at its cap. Nobody waits for a periodic measurement
- * then, and a user that sends much causes measurements of its own.
+ * While no user is at its cap, the pause that follows from `itemsPerMs` is multiplied by this factor. No request depends on
+ * the periodic measurements then, because a user that has spent its allowance causes a measurement itself.
  */
 const relaxedFactor = 10
 /** A measurement that requests are waiting for comes after this part of the pause. */
@@ -86,7 +86,7 @@ export class DiskMeter implements DiskGauge {
   #isBusy = false
   #isWanted = false
   #endedMs = Number.NEGATIVE_INFINITY
-  /** The pause that the size of the cluster calls for. */
+  /** The pause that follows from the size of the cluster and `itemsPerMs`. */
   #sizePauseMs = 0
 
   constructor(context: Context, log: Pick<EventLog, 'info' | 'warn'>) {

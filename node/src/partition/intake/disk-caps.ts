@@ -95,7 +95,9 @@ export class DiskCaps {
   tryAdmit(user: string | undefined, bytes: number): boolean {
     const account = user === undefined ? undefined : this.#accountOf(user)
     if (user === undefined || account === undefined) return true
-    return !this.#mustWait(user, account) && this.#decide(user, account, bytes) === undefined
+    if (!this.#mustWait(user, account)) return this.#decide(user, account, bytes) === undefined
+    this.#gauge?.measureSoon()
+    return false
   }
 
   /** Returns true if the user's topics have reached its cap. */

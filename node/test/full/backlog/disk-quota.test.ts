@@ -6,6 +6,7 @@ import { afterEach, beforeAll, expect, test, vi } from 'vitest'
 import { kafkaErrors } from '../../../src/api/kafka-errors.ts'
 import { topicSizesMethod } from '../../../src/handlers/activity/disk-meter.ts'
 import { handlers } from '../../../src/handlers/modules.ts'
+import { DiskCaps } from '../../../src/partition/intake/disk-caps.ts'
 import { commitOf, type Login, oneRecord, partOf, RightsRig } from '../../access/rights-rig.ts'
 import { KafkaTestClient } from '../../kafka/support.ts'
 import { Brokers, TestProducer } from '../../kafka/transactions-rig.ts'
@@ -458,4 +459,11 @@ test('a cluster with many partitions measures rarely, unless a user is at its ca
   tenant.fill()
   expect(tenant.send()).toBe(exceeded)
   expect(measurementsInSixSeconds()).toBeGreaterThanOrEqual(10)
+})
+
+test('a schedule of a user that has not been measured yet requests a measurement', () => {
+  const [caps, measureSoon] = [new DiskCaps(), vi.fn()]
+  caps.follow({ capOf: () => mib, nodeCount: () => 3, monotonicMs: () => 0, measureSoon })
+  expect(caps.tryAdmit('shop', 1)).toBe(false)
+  expect(measureSoon).toHaveBeenCalledOnce()
 })
