@@ -26,6 +26,8 @@ export async function takeSamples(context: SoakContext, part: number, signal: Ab
     const text = JSON.stringify(Object.fromEntries(known))
     ledger.run('INSERT INTO samples VALUES (?, ?, ?)', ledger.runMs, node, text)
   }
+  /** The latest point that any node has reported. A node that is catching up knows only an older one, or none. */
+  let newestBackupMs = 0
   const lastRecord = () => ledger.number('SELECT max(id) FROM records')
   for (let isRunning = true; isRunning;) {
     const firstRecord = lastRecord()
@@ -40,12 +42,12 @@ export async function takeSamples(context: SoakContext, part: number, signal: Ab
       for (const [name, value] of limits.filter(([name]) => name !== `${limitPrefix}disk`))
         if (processLimits.includes(name)) own[name] = value
         else shared[name] = Math.max(shared[name] ?? 0, value)
-      const sinceMs = backupMs > startedMs ? backupMs : startedMs + firstBackupMs
-      const age = Math.max(0, Math.round((Date.now() - sinceMs) / 1000))
-      shared['backupAgeSeconds'] = Math.min(shared['backupAgeSeconds'] ?? age, age)
+      newestBackupMs = Math.max(newestBackupMs, backupMs)
       store(node.id, own)
     }
     await Promise.allSettled(cluster.nodes.map(measure))
+    const sinceMs = newestBackupMs > startedMs ? newestBackupMs : startedMs + firstBackupMs
+    shared['backupAgeSeconds'] = Math.max(0, Math.round((Date.now() - sinceMs) / 1000))
     store(wholeCluster, shared)
   }
 }

@@ -73,7 +73,7 @@ def transact(producer: Producer, action: str, topic: str, records: Records) -> d
 
 
 class Transactions:
-    """Runs transactions. As with Kafka, a producer whose transaction has timed out is fenced, and must be replaced."""
+    """Runs transactions. As with Kafka, a producer whose transaction has timed out must be replaced."""
 
     timeout_seconds = 60
 
@@ -90,10 +90,14 @@ class Transactions:
         try:
             return transact(self._producer, action, topic, records)
         except KafkaException as error:
-            if error.args[0].code() != KafkaError._FENCED or time.monotonic() - started < self.timeout_seconds:
+            # The error is INVALID_TXN_STATE if librdkafka aborts a transaction that never reached its coordinator.
+            code = error.args[0].code()
+            is_late = time.monotonic() - started >= self.timeout_seconds
+            if code not in (KafkaError._FENCED, KafkaError.INVALID_TXN_STATE) or not is_late:
                 raise
             self._start_producer()
-            return {"fate": "unknown" if action == "commit" else "never", "error": str(error)}
+            may_be_stored = action == "commit" and code == KafkaError._FENCED
+            return {"fate": "unknown" if may_be_stored else "never", "error": str(error)}
 
 
 def consume(protocol: str, *topics: str) -> None:
