@@ -85,7 +85,7 @@ function addRun(ledger: SoakLedger, minutes: number) {
     const times = `SELECT i * ${lengthMs / 12}, ?, ? FROM n`
     ledger.run(`${numbers(12)} INSERT INTO samples ${times}`, node, measures)
   }
-  for (const [kind, count] of Object.entries({ fault: 360, replacement: 8, restore: 6 }))
+  for (const [kind, count] of Object.entries({ fault: 360, replacement: 4, restore: 6 }))
     ledger.run(`${numbers(count)} INSERT INTO events SELECT 0, 0, ?, '' FROM n`, kind)
 }
 

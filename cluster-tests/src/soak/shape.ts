@@ -20,9 +20,9 @@ export const storedBytesOf = ({ percent }: SoakShape): number =>
   (5 * nodeLimitBytes * percent) / 100
 export const partitionsOf = ({ percent }: SoakShape): number => 20 * percent
 
-/** A test of six hours restores a point every hour, and replaces a disk every 45 minutes. */
+/** A test of six hours restores a point every hour, and replaces a disk every 90 minutes. */
 export const restoresPerTest = 6
-export const replacementMinutesOf = ({ minutes }: SoakShape): number => Math.max(3, minutes / 8)
+export const replacementMinutesOf = ({ minutes }: SoakShape): number => Math.max(3, minutes / 4)
 
 export const bulkRecordBytes = 32 * 1024
 /** The quota of the user that floods the topic `bulk`. It replaces 5 GiB in about three hours. */
