@@ -235,7 +235,7 @@ describe('a broker that reports a needless wait fails the run', { timeout }, () 
         const nodes = cluster.nodes.filter(({ running }) => !running).map(({ name }) => name)
         if (nodes.length === 0) return tick.call(this)
         log?.info('membership.waiting', { group: cluster.keyOf(0), nodes })
-        return true
+        return 250
       })
       return {
         nodeEnvironment: (node, given) => {

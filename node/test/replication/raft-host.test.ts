@@ -553,7 +553,7 @@ describe('a configuration of the shard', () => {
       changed: () => {},
       event: (name, { reason, replicas }) => rig.steps.push(`${name} ${reason} ${replicas}`),
     })
-    expect(driver.tick()).toBe(true)
+    expect(driver.tick()).toBe(250)
     expect(rig.steps).toContain('membership.waiting nodes-unknown 4')
     expect(rig.host.inspect().configuration).toEqual(configuration)
     rig.nodes.learn(4, 'n4')
