@@ -332,10 +332,11 @@ export class Damages {
 
   /**
    * Whether the damage hits a part of a segment that a running node is still writing. That part must not be damaged: the
-   * node does not verify it before deleting the good copy in the WAL, so data would be lost later.
+   * node does not verify it before deleting the good copy in the WAL, so data would be lost later. The same holds for
+   * a killed node whose newest manifest is not synced, because that manifest may already list the part.
    */
   #isGrowing({ disk, running }: SimulatedNode, damage: DiskDamage): boolean {
-    if (!running) return false
+    if (!running && areManifestsSynced(disk)) return false
     const file = damageableFiles(disk, dataFolder).find((each) => each.path === damage.path)
     if (file?.kind !== 'segment') return false
     const { replicas } = intactCopies(syncedImage(disk), dataFolder)
@@ -469,10 +470,12 @@ function pickEntry(
  * manifest and ignores that file, but a node that was only killed reads the newer one.
  */
 function isBeingNamed(disk: SimulatedDisk, path: string): boolean {
-  const { tree } = disk
-  if (manifestPaths(dataFolder).every((each) => tree.find(each) === tree.findSynced(each)))
-    return false
+  if (areManifestsSynced(disk)) return false
   const file = damageableFiles(disk, dataFolder).find((each) => each.path === path)
   if (file?.kind !== 'wal') return false
   return !intactCopies(syncedImage(disk), dataFolder).walFiles.has(file.number!)
+}
+
+function areManifestsSynced({ tree }: SimulatedDisk): boolean {
+  return manifestPaths(dataFolder).every((each) => tree.find(each) === tree.findSynced(each))
 }
