@@ -31,7 +31,7 @@ export interface DriverDependencies {
   event(name: string, fields: LogFields): void
 }
 
-/** The pause between two ticks grows to this part of the time for which a change has made no progress. */
+/** The pause between two ticks is this fraction of the time since the change last made progress. */
 const pausePart = 1 / 8
 const pauseMsMax = 5_000
 
@@ -43,7 +43,7 @@ export class MembershipDriver {
   #waitsFor = ''
   /** The monotonic time at which the change began or last made progress. It is undefined between changes. */
   #progressMs: number | undefined
-  /** The sum of the last indexes that the awaited replicas had stored at the previous tick. */
+  /** The sum of the match indexes of the replicas that the change waits for. If it rises, they are catching up. */
   #awaitedMatch = 0
 
   constructor(dependencies: DriverDependencies) {

@@ -54,7 +54,7 @@ const pauseMsMin = 400
 /** The pause grows by 1 ms for this many users, topics and partitions, each counted once for every node. */
 const itemsPerMs = 30
 /**
- * While no user is at its cap, the pause that follows from `itemsPerMs` is multiplied by this factor. No request depends on
+ * While no user is at its cap, a large cluster waits this many times longer between measurements. No request depends on
  * the periodic measurements then, because a user that has spent its allowance causes a measurement itself.
  */
 const relaxedFactor = 10
@@ -86,7 +86,7 @@ export class DiskMeter implements DiskGauge {
   #isBusy = false
   #isWanted = false
   #endedMs = Number.NEGATIVE_INFINITY
-  /** The pause that follows from the size of the cluster and `itemsPerMs`. */
+  /** The pause between measurements for a cluster of this size, before `relaxedFactor` and `pauseMsMin` are applied. */
   #sizePauseMs = 0
 
   constructor(context: Context, log: Pick<EventLog, 'info' | 'warn'>) {

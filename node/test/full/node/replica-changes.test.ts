@@ -30,7 +30,7 @@ test('the metadata log records the replacement of many replicas in few writes, a
   expect(cluster.simulation.nowMs - askedMs).toBeLessThan(1000)
   cluster.pass(3000)
   expect(moving()).toBe(0)
-  // The replies that deduplicate a node's other requests are still stored.
+  // The reports must not fill n2's table of stored replies, which deduplicates its retried requests.
   const { requests } = (applied.mock.contexts.at(-1) as MetadataMachine).state
   expect(requests.get('n2')?.length).toBeLessThan(10)
   expect(cluster.defects).toEqual([])
